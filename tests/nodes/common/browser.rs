@@ -137,6 +137,14 @@ impl Browser {
         self.devtools("Page.addScriptToEvaluateOnNewDocument", &source.to_string());
     }
 
+    /// From the next page on each frame comes late, as on a busy machine.
+    pub fn delay_frames(&self) {
+        self.run_first(
+            "{ const frame = requestAnimationFrame;
+               globalThis.requestAnimationFrame = draw => setTimeout(() => frame(draw), 400); }",
+        );
+    }
+
     pub fn open(&self, url: &str) {
         self.ask("POST", "/url", &Json::members([("url", Json::string(url))]).to_string());
     }
@@ -152,13 +160,27 @@ impl Browser {
         self.run(&format!("return {expression}"))
     }
 
-    /// Waits until the expression is true on the page.
+    /// Waits until the expression is true on the page, and then for the next frame, because the page draws a change of
+    /// its data only then. An exception counts as false: the page may still lack what the expression looks at.
     #[track_caller]
     pub fn wait(&self, expression: &str) {
         let deadline = Instant::now() + PATIENCE;
-        while self.value(&format!("Boolean({expression})")) != "true" {
-            assert!(Instant::now() < deadline, "never: {expression}\n{}", self.story());
-            thread::sleep(Duration::from_millis(50));
+        // A promise for the frame would fail if the page loads again meanwhile. A tab in the background gets no frames.
+        let script = format!(
+            "if (!globalThis.awaitedFrame) {{
+                 try {{ if (!({expression})) return false }} catch (error) {{ return String(error) }}
+                 globalThis.awaitedFrame = 'requested';
+                 requestAnimationFrame(() => {{ globalThis.awaitedFrame &&= 'drawn' }});
+             }}
+             return (awaitedFrame === 'drawn' || document.hidden) && delete globalThis.awaitedFrame"
+        );
+        loop {
+            let result = self.run(&script);
+            if result == "true" {
+                return;
+            }
+            assert!(Instant::now() < deadline, "never: {expression}\nlast result: {result}\n{}", self.story());
+            thread::sleep(Duration::from_millis(30));
         }
     }
 

@@ -235,8 +235,10 @@ fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
     browser.wait("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
     browser.wait("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
 
+    // The page loads again for a story. Until then the old one is there, and it has three nodes, too.
+    browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
-    browser.wait("globalThis.Page?.run && Page.run.state().nodes.length === 3");
+    browser.wait("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
     browser.run("left = 0; document.querySelector('[data-node=\"1\"]').dispatchEvent(new Event('click'))");
     browser.wait("document.querySelectorAll('.message').length === 2");
     browser.run("left = 100");
