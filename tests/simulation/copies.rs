@@ -1,6 +1,8 @@
 //! All data directories are replaced by copies of different ages, as after a restore from a backup of a running
 //! cluster. Strings that only the newest copy has may be lost. What the cluster acknowledges from then on must stay.
 
+use std::collections::BTreeSet;
+
 use super::chronicle::Chronicle;
 use super::disk::SimDisk;
 use super::judge::{Checked, Judge, fail};
@@ -94,7 +96,16 @@ impl World {
 pub fn run(seed: u64, plan: Plan) -> Outcome {
     let mut random = Random::from_seed(seed);
     let profile = Profile::copied(&mut random);
-    outcome(seed, World::of(random, profile, plan.mutant, true, Chronicle::new(plan.aloud)), restored)
+    let world = World::of(random, profile, plan.mutant, true, Chronicle::new(plan.aloud));
+    // After the restore the judge counts nothing. So count the leaders that have committed since, and the client's oks.
+    let (mut leaders, mut committed) = (0, 0);
+    let outcome = outcome(seed, world, |world| {
+        restored(world)?;
+        leaders = world.noted.iter().map(|(term, _)| term).collect::<BTreeSet<_>>().len() as u64;
+        committed = world.clients.restored.iter().flatten().count() as u64;
+        Ok(())
+    });
+    Outcome { work: [leaders, outcome.work[1], committed], ..outcome }
 }
 
 fn restored(world: &mut World) -> Checked {
