@@ -18,6 +18,7 @@ use crate::terminal::options::{Arguments, Command, Options};
 use crate::terminal::output::{Failure, print, print_line, report};
 use crate::terminal::{palette, width};
 use crate::verify;
+use crate::verify::saved_logs;
 use table::{Choice, Row, Table, counted};
 
 pub const COMMAND: Command = Command {
@@ -66,7 +67,7 @@ fn run(_: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let time = |flag| arguments.value(flag).map(|given| time::read(flag, given)).transpose();
     let choice = Choice { from: time("--from")?, to: time("--to")?, heartbeats: !arguments.has("--no-heartbeats") };
     let page = arguments.value("--html").map(|name| Ok((name, PAGE.at(name.as_ref())?))).transpose()?;
-    let logs = verify::read(&arguments.words)?;
+    let logs = saved_logs::read(&arguments.words)?;
     let table = Table::new(&logs, &choice);
     if table.shown().next().is_none() {
         return Err(nothing(&logs));
@@ -98,7 +99,7 @@ fn nothing(logs: &Logs) -> Failure {
         (Some(first), Some(last)) => {
             format!("nothing to show: the lines go from {} to {}", TimeOfDay(first.event.at), TimeOfDay(last.event.at))
         }
-        _ => verify::nothing(logs),
+        _ => saved_logs::nothing(logs),
     })
 }
 

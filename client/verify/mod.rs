@@ -3,18 +3,15 @@
 mod checklist;
 pub mod holes;
 mod report;
+pub mod saved_logs;
 pub mod verdict;
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufReader};
+use raft_lab::verify::logs::{self, Logs};
 
-use raft_lab::verify::logs::{self, LogReader, Logs, MAX_LINES, Unreadable};
-
-use crate::terminal::container;
 use crate::terminal::options::{Arguments, Command, Options};
 use crate::terminal::output::{Failure, print, worst};
 use crate::terminal::palette;
+use saved_logs::{nothing, read, several};
 
 pub const COMMAND: Command = Command {
     usage: "verify FILE…",
@@ -74,72 +71,10 @@ fn run(_options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     worst(&codes)
 }
 
-/// Why there is nothing to judge, and the cure.
-pub fn nothing(logs: &Logs) -> String {
-    let save = "docker compose logs --no-color > run.log";
-    let what = match (logs.run_on, logs.holes.first()) {
-        (Some(place), _) => {
-            format!("{} has lost its line ends, and no mark shows where a line ends", logs.place(place))
-        }
-        (None, Some(hole)) => format!("no line is as a node prints it, the first at {}", logs.place(hole.place())),
-        (None, None) => {
-            return format!(
-                "{} holds no line of a node: give what the nodes print, saved with {save}. docker compose down deletes \
-                 these lines, and so does up with a changed setting",
-                logs.files.join(", ")
-            );
-        }
-    };
-    format!("{what}: give what the nodes print, saved with {save}")
-}
-
-/// `2 runs, the second from run.log:153`; `None`: there is only one run.
-pub fn several(logs: &Logs) -> Option<String> {
-    let mut begins = BTreeMap::new();
-    for line in &logs.lines {
-        let first = begins.entry(line.run).or_insert(line.place);
-        *first = line.place.min(*first);
-    }
-    let mut places: Vec<_> = begins.into_values().collect();
-    places.sort();
-    let second = logs.place(*places.get(1)?);
-    Some(format!("{} runs, the second from {second}", places.len()))
-}
-
 /// The report on these logs, and the exit code.
 pub fn judged(logs: &Logs, colors: bool) -> (String, u8) {
     let judgement = logs::judge(logs);
     let text = report::write(logs, &judgement, &checklist::answers(logs), colors);
     let (word, code) = verdict::verdict(logs, &judgement);
     (format!("{text}\n{}: {word}\n", verdict::names(logs)), code)
-}
-
-/// The logs in these files; `-` is standard input.
-pub fn read(names: &[String]) -> Result<Logs, Failure> {
-    let mut reader = LogReader::new();
-    for (number, name) in names.iter().enumerate() {
-        if names[..number].contains(name) {
-            return Err(Failure::Usage(format!("{name} is named twice")));
-        }
-        let read = if name == "-" {
-            reader.read("(stdin)", io::stdin().lock())
-        } else {
-            let cannot = |error| Failure::Usage(format!("cannot read {name}: {}", container::why(&error)));
-            let file = File::open(name).map_err(cannot)?;
-            if file.metadata().map_err(cannot)?.is_dir() {
-                return Err(Failure::Usage(format!("{name} is a directory: name the files in it")));
-            }
-            reader.read(name, BufReader::new(file))
-        };
-        read.map_err(refused)?;
-    }
-    Ok(reader.finish())
-}
-
-fn refused(why: Unreadable) -> Failure {
-    Failure::Usage(match why {
-        Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
-        Unreadable::NoLog(name, what) => format!("{name} is {what}"),
-        Unreadable::TooLong => format!("more than {MAX_LINES} lines: give a part of them"),
-    })
 }

@@ -1,0 +1,84 @@
+//! Opens the ports of the HTTP server, as `--bind`, `--http-base` and `--host` specify.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+
+use raft_lab::settings::cluster::check_address;
+use raft_lab::types::NodeId;
+
+use crate::terminal::options::Arguments;
+use crate::terminal::output::Failure;
+
+/// The default port of node 1.
+const HTTP_BASE: u16 = 8080;
+/// How many other base ports to try if 8080 is in use.
+const OTHER_BASES: u64 = 10;
+/// The most names of `--host`.
+const MAX_HOSTS: usize = 16;
+
+pub fn bind_address(arguments: &Arguments) -> Result<IpAddr, Failure> {
+    let Some(given) = arguments.value("--bind") else { return Ok(Ipv4Addr::LOCALHOST.into()) };
+    let wrong = || Failure::Usage(format!("--bind: expected an address like 127.0.0.1 or 0.0.0.0, got {given:?}"));
+    given.parse().map_err(|_| wrong())
+}
+
+/// A listener for each node, or a failure that names the port and the flag.
+pub fn listen(
+    nodes: Vec<NodeId>,
+    arguments: &Arguments,
+    address: IpAddr,
+) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
+    let highest = u64::from(u16::MAX) + 1 - nodes.len() as u64;
+    let chosen = arguments.number("--http-base", 1, highest)?;
+    let mut base = chosen.unwrap_or(u64::from(HTTP_BASE));
+    loop {
+        match listen_from(&nodes, base, address) {
+            // The user has not chosen these ports, so others will do.
+            Err(Failure::NotDone(_)) if chosen.is_none() && base < u64::from(HTTP_BASE) + 10 * OTHER_BASES => {
+                base += 10
+            }
+            bound => return bound,
+        }
+    }
+}
+
+fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
+    let bound = nodes.iter().zip(base..).map(|(node, port)| {
+        // `number` has checked that all of them are ports.
+        let place = SocketAddr::new(address, port as u16);
+        let listener = TcpListener::bind(place).map_err(|error| {
+            let why = match error.kind() {
+                io::ErrorKind::AddrNotAvailable => {
+                    return Failure::Usage(format!("--bind: this machine does not have the address {address}"));
+                }
+                io::ErrorKind::AddrInUse => "another program listens there".to_string(),
+                _ => error.to_string(),
+            };
+            Failure::NotDone(format!(
+                "cannot listen on {place} for {node}: {why}. Cure: another first port than --http-base {base}"
+            ))
+        });
+        Ok((*node, listener?))
+    });
+    bound.collect()
+}
+
+/// The names of `--host`.
+pub fn hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
+    let given = arguments.value("--host").map(|names| names.split(',').collect::<Vec<_>>()).unwrap_or_default();
+    if given.len() > MAX_HOSTS {
+        return Err(Failure::Usage(format!("--host: expected at most {MAX_HOSTS} names, got {}", given.len())));
+    }
+    match given.iter().find(|name| check_address(&format!("{name}:80")).is_err()) {
+        None => Ok(given.into_iter().map(str::to_string).collect()),
+        Some(name) => {
+            Err(Failure::Usage(format!("--host: expected names without a port, like lab.example, got {name:?}")))
+        }
+    }
+}
+
+/// The address of the page. A browser cannot open 0.0.0.0.
+pub fn page(listeners: &[(NodeId, TcpListener)]) -> String {
+    let place = listeners.first().and_then(|(_, listener)| listener.local_addr().ok());
+    place.map(|place| format!("http://{place}/").replace("0.0.0.0", "localhost")).unwrap_or_default()
+}
