@@ -9,10 +9,10 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
-use crate::nodes::folder::TempFolder;
-use crate::nodes::{Process, arguments};
 use crate::reach::connection::ATTEMPT;
 use crate::reach::feed::{FeedItem, watch};
+use crate::reach::folder::TempFolder;
+use crate::reach::process::{Process, arguments};
 use crate::reach::status::{answers, ask_all, on_loopback};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
