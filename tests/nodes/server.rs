@@ -1,6 +1,8 @@
 //! HTTP as in the handout, with the program that students use, and what is refused. `src/http` has the tests of the
 //! bytes.
 
+mod experiment;
+
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};

@@ -1,0 +1,10 @@
+mod bench;
+mod cluster;
+mod columns;
+mod fault;
+mod first_day;
+mod keys;
+mod scenario;
+mod verify;
+mod watch;
+mod written;
