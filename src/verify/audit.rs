@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::claims::{Claims, Disk, Meant, OnlyDisks, Passage};
+use super::cross_checks::{Claims, Disk, Meant, OnlyDisks, Passage};
 use super::leader::{Connected, Leading};
 use super::property::{KnownLine, Property, Violation};
 use super::roles;

@@ -6,7 +6,7 @@
 //!
 //! - `fork_server` starts the nodes. `control` is the connection to each of their processes.
 //! - `turns` lets the time of the nodes pass. `calls` moves the messages on the `connections` between them.
-//! - `player` plays stories: `commands` carries out a line, `claims` judges a claim, `saved` sees a changed file.
+//! - `player` plays stories: `commands` carries out a line, `claims` judges a claim, `version` sees a changed file.
 
 mod calls;
 mod claims;
@@ -15,8 +15,8 @@ mod connections;
 mod control;
 mod fork_server;
 pub mod player;
-mod saved;
 mod turns;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
