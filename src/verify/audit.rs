@@ -2,12 +2,12 @@
 //!
 //! Each process is followed alone: its term, where its log ends, what it has committed, who voted for it. What lines of
 //! different processes say of the same term, entry or disk stands in tables that are filled in any order (`Terms`,
-//! `Claims`). Neither a time nor free text proves anything here. After a contradiction, and where lines are missing,
-//! the audit knows only the term of that process, until its next lines show more.
+//! `CrossChecks`). Neither a time nor free text proves anything here. After a contradiction, and where lines are
+//! missing, the audit knows only the term of that process, until its next lines show more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cross_checks::{Claims, Disk, Meant, OnlyDisks, Passage};
+use super::cross_checks::{CrossChecks, Disk, Meant, OnlyDisks, Passage};
 use super::leader::{Connected, Leading};
 use super::property::{KnownLine, Property, Violation};
 use super::roles;
@@ -47,7 +47,7 @@ struct KnownProcess {
 pub struct Audit {
     size: Option<u64>,
     terms: Terms,
-    claims: Claims,
+    cross_checks: CrossChecks,
     processes: BTreeMap<NodeId, KnownProcess>,
     /// The earlier processes of each disk.
     ended: BTreeMap<Disk, Vec<KnownProcess>>,
@@ -154,7 +154,7 @@ impl Audit {
         for (disk, processes) in &of_disk {
             only.entry(processes[0].last.node).and_modify(|only| *only = None).or_insert(Some(*disk));
         }
-        lost.chain(self.claims.finish(&self.terms, &only)).chain(self.terms.finish()).collect()
+        lost.chain(self.cross_checks.finish(&self.terms, &only)).chain(self.terms.finish()).collect()
     }
 
     /// Tells the audit that the next line of the node is of another process.
@@ -198,7 +198,7 @@ impl Audit {
             if !in_hole {
                 let passage =
                     Passage { is_whole: process.is_whole, to: line.term, end: process.end, line: before.clone() };
-                self.claims.passes(process.disk, passage);
+                self.cross_checks.passes(process.disk, passage);
             }
             process.is_whole = !in_hole;
             process.votes.clear();
@@ -220,20 +220,20 @@ impl Audit {
             Fact::VotedForItself { size, .. } => {
                 self.size = Some(*size);
                 process.votes.insert(line.node);
-                self.claims.votes(line, process.disk, line.node, None, process.end)
+                self.cross_checks.votes(line, process.disk, line.node, None, process.end)
             }
             Fact::Granted { pre: false, to, .. } => {
                 let met = process.met.get(to).copied();
-                self.claims.votes(line, process.disk, *to, met, process.end)
+                self.cross_checks.votes(line, process.disk, *to, met, process.end)
             }
             Fact::Denied {
                 pre: false,
                 why: Reason::Voted { candidate: to } | Reason::VotedForItself { node: to },
                 ..
-            } => self.claims.votes(line, process.disk, *to, None, None),
+            } => self.cross_checks.votes(line, process.disk, *to, None, None),
             Fact::Received { pre: false, from, .. } => {
                 process.votes.insert(*from);
-                self.claims.counts_vote(line, *from, process.disk_of(*from)?);
+                self.cross_checks.counts_vote(line, *from, process.disk_of(*from)?);
                 None
             }
             _ => None,
@@ -252,7 +252,7 @@ impl Audit {
         if let Some(leading) = &mut process.leading {
             match &line.fact {
                 Fact::Replicated { last, on, .. } => {
-                    disk.into_iter().for_each(|disk| self.claims.counts_copy(line, *on, disk, *last));
+                    disk.into_iter().for_each(|disk| self.cross_checks.counts_copy(line, *on, disk, *last));
                 }
                 Fact::Commit { .. } => self.judges(Property::CommitByMajority),
                 _ => {}

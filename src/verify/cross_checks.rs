@@ -69,7 +69,7 @@ impl Counted {
 }
 
 #[derive(Debug, Default)]
-pub struct Claims {
+pub struct CrossChecks {
     votes: BTreeMap<(Disk, Term), Vote>,
     candidates: BTreeMap<(NodeId, Term), (Disk, Vote)>,
     passages: BTreeMap<(Disk, Term), Passage>,
@@ -78,7 +78,7 @@ pub struct Claims {
     copies: BTreeMap<(Term, NodeId, Meant), (EntryId, Counted)>,
 }
 
-impl Claims {
+impl CrossChecks {
     /// The line shows a vote. `met` is the candidate's disk, as the voter's PEER line names it; `end` is where the log
     /// of the voter ends.
     pub fn votes(

@@ -29,12 +29,12 @@ const SAYS: Duration = Duration::from_secs(3);
 const APPENDS: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
-pub struct Live {
+pub struct StudentNodes {
     pub network: Arc<Network>,
     pub processes: Arc<Mutex<Processes>>,
 }
 
-impl Live {
+impl StudentNodes {
     pub fn processes(&self) -> MutexGuard<'_, Processes> {
         unpoisoned(self.processes.lock())
     }
@@ -81,7 +81,7 @@ impl Live {
     }
 }
 
-impl Nodes for Live {
+impl Nodes for StudentNodes {
     /// Like the course's client: looks for the leader, and gives it the string.
     fn append(&self, text: &Arc<str>, _: &IdleWriters) -> Result<Option<EntryId>, (Failure, bool)> {
         let ask = |node, method, params, patience| self.network.ask(node, method, params, patience);
