@@ -3,11 +3,9 @@
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, Manner};
 use raft_lab::types::NodeId;
-use raft_lab::wire::fault::{Fault, Way};
 
 use super::connections::{HeldConnection, HeldMessage, MessageKind, PORT};
 use super::{ANSWER_TICKS, Halt, World};
-use crate::student::ALL;
 use crate::student::history::{Exchange, NodeState, RunEvent, Who};
 use crate::student::message::HttpMessage;
 
@@ -272,13 +270,9 @@ impl World {
     }
 
     /// Cuts these links, and loses the messages that are under way there.
-    pub fn part(&mut self, links: &[Direction]) {
-        self.cut.extend(links);
-        for id in ALL {
-            let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == id).map(|link| link.1).collect();
-            if !peers.is_empty() {
-                self.disturb(id, RunEvent::Fault(id, Fault::Cut { way: Way::To, peers }));
-            }
+    pub fn cut(&mut self, links: &[Direction]) {
+        for (id, fault) in self.cut.cut(links) {
+            self.disturb(id, RunEvent::Fault(id, fault));
         }
         let is_cut = |message: &mut HeldMessage| links.contains(&(message.from, message.to));
         let lost: Vec<HeldMessage> = self.under_way.extract_if(.., is_cut).collect();
@@ -287,15 +281,8 @@ impl World {
 
     /// Ends the cuts of these links.
     pub fn heal(&mut self, links: &[Direction]) {
-        for id in ALL {
-            let own: Vec<Direction> = self.cut.iter().filter(|link| link.0 == id).copied().collect();
-            if own.iter().any(|link| links.contains(link)) {
-                // On the page, `heal` ends all cuts from this node. So the cuts that must stay are made again after it.
-                self.disturb(id, RunEvent::Fault(id, Fault::Heal));
-                self.cut.retain(|link| link.0 != id);
-                let left: Vec<Direction> = own.into_iter().filter(|link| !links.contains(link)).collect();
-                self.part(&left);
-            }
+        for (id, fault) in self.cut.heal(links) {
+            self.disturb(id, RunEvent::Fault(id, fault));
         }
     }
 

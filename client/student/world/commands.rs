@@ -1,7 +1,7 @@
 //! Carries out the commands of a story with held nodes.
 
 use raft_lab::http::xml_rpc::Value;
-use raft_lab::play::{Instruction, Members, Messages, NEVER};
+use raft_lab::play::{Instruction, Members, Messages, NEVER, network};
 use raft_lab::types::{Command, NodeId};
 
 use super::claims::CallClaim;
@@ -45,11 +45,11 @@ impl World {
                 Some(node) => return wrong(format!("{node} runs already")),
                 None => self.start(nodes)?,
             },
-            Instruction::Cut(links) => self.part(links),
+            Instruction::Cut(links) => self.cut(links),
             Instruction::Heal(links) => self.heal(links),
             Instruction::Partition(apart) => {
                 self.heal(&Members(3).links());
-                self.part(apart);
+                self.cut(apart);
             }
             Instruction::Vote(node, term, candidate) => {
                 self.check_runs(*node)?;
@@ -118,13 +118,6 @@ impl World {
     }
 
     fn take(&mut self, (links, place): &Messages) -> Result<Vec<HeldMessage>, Halt> {
-        let mut nth = 0;
-        let is_one = |message: &mut HeldMessage| {
-            let is_there = links.contains(&(message.from, message.to));
-            nth += usize::from(is_there);
-            is_there && place.is_none_or(|place| place == nth)
-        };
-        let found: Vec<HeldMessage> = self.under_way.extract_if(.., is_one).collect();
-        if found.is_empty() { wrong("no such message is under way") } else { Ok(found) }
+        network::take(&mut self.under_way, links, *place).map_err(Halt::Wrong)
     }
 }

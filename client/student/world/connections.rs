@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use raft_lab::play::Direction;
+use raft_lab::play::network::Pending;
 use raft_lab::types::NodeId;
 
 use crate::student::history::Who;
@@ -104,5 +106,15 @@ impl HeldMessage {
         bytes: Vec<u8>,
     ) -> HeldMessage {
         HeldMessage { id: 0, from, to, kind, call, arrives: 0, connection, bytes }
+    }
+}
+
+impl Pending for HeldMessage {
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn link(&self) -> Direction {
+        (self.from, self.to)
     }
 }

@@ -18,7 +18,7 @@ pub mod player;
 mod turns;
 mod version;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ use std::{fmt, fs};
 use connections::{HeldConnection, HeldMessage, seconds};
 use control::{ControlConnection, ControlListener};
 use fork_server::ForkServer;
-use raft_lab::play::{Direction, Manner};
+use raft_lab::play::Manner;
+use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
 
 use super::history::{History, NodeState, RunEvent};
@@ -142,7 +143,7 @@ pub struct World {
     pub page_writer: PageWriter,
     pub under_way: Vec<HeldMessage>,
     connections: BTreeMap<u64, HeldConnection>,
-    cut: BTreeSet<Direction>,
+    cut: Cuts,
     counts: Counts,
     pub max_bytes: usize,
 }
@@ -161,7 +162,7 @@ impl World {
             page_writer: PageWriter::default(),
             under_way: Vec::new(),
             connections: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            cut: Cuts::default(),
             counts: Counts::default(),
             max_bytes: MAX_BYTES,
         })
@@ -179,7 +180,7 @@ impl World {
         self.nodes.clear();
         self.under_way.clear();
         self.connections.clear();
-        self.cut.clear();
+        self.cut = Cuts::default();
     }
 
     fn folder(&self) -> PathBuf {
