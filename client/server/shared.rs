@@ -12,14 +12,23 @@ use crate::page::tape::Tape;
 use crate::reach::pages::Pages;
 use crate::terminal::options::Options;
 
+/// Where the lines of the page come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// Running nodes.
+    Live,
+    /// The saved logs of a cluster with this many nodes: `client web --replay`.
+    Replay { size: u64 },
+    /// There is no run, and the page only plays stories: `client play`.
+    Stories,
+}
+
 pub struct Gateway {
     pub options: Options,
     /// The host names that a request may use, besides localhost.
     pub hosts: Vec<String>,
     pub tape: Arc<Tape>,
-    /// If set, there are no nodes to ask: the tape is a saved run of a cluster of this size, or the page is only for
-    /// stories (0).
-    pub replay: Option<u64>,
+    pub source: Source,
     pub revive: Revive,
     /// They carry out what the page's buttons ask for.
     pub nodes: Box<dyn Nodes>,
@@ -42,7 +51,7 @@ impl Gateway {
             options,
             hosts,
             tape,
-            replay: None,
+            source: Source::Live,
             revive: Revive::ByHand,
             player: Mutex::new(Box::new(VirtualNodes)),
             writers: Idle::default(),

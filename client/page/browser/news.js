@@ -32,7 +32,7 @@
   async function followNews(hear, miss) {
     let news = null;
     let place = '';
-    while (!news || !news.replay || news.more) {
+    while (!news || news.source === 'live' || news.more) {
       news = await askNews(place);
       if (news) {
         place = news.place;
