@@ -160,7 +160,13 @@ fn a_claim_names_lines_of_the_page() {
 #[test]
 fn the_manual_has_all_commands() {
     let manual = include_str!("../play.md");
-    for [usage, does @ ..] in COMMANDS {
+    let cell = |support| match support {
+        play::Support::Same => "the same",
+        play::Support::Differs(text) => text,
+        play::Support::Unsupported => "not possible",
+    };
+    for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
+        let does = [in_virtual_time.unwrap_or("not possible"), cell(with_processes), cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), does.join(" | "));
         assert!(manual.contains(&row), "client/play.md lacks this row:\n{row}");
     }

@@ -6,93 +6,11 @@ use std::time::Duration;
 
 use super::bugs::Bug;
 use super::claims::Claim;
+use super::help::COMMANDS;
 use super::members::{Direction, Members, Messages, ReadClaim, in_words};
 use crate::text::{Tokens, nearest, number, quote};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, NodeId, WriteKind};
 use crate::wire::fault::{MAX_ABSENCE, read_time};
-
-/// An example of each command, and what it does in virtual time, with processes, and with a student's own node.
-/// `client/play.md` has the same table.
-pub const COMMANDS: [[&str; 4]; 21] = [
-    [
-        "lab 3",
-        "three nodes start. After it you can write pre-vote=off, for the paper's plain protocol, and bug=1 to bug=7, for wrong nodes",
-        "three processes start, without bugs",
-        "your file starts as three nodes",
-    ],
-    [
-        "timer 2",
-        "time passes until the timer of node_2 fires: a leader sends heartbeats, any other node wants votes",
-        "its timer fires; all others stand still",
-        "the time of node_2 passes until it calls another node",
-    ],
-    ["deliver", "all messages arrive, and then the messages that they cause", "the same", "the same"],
-    [
-        "deliver 1->2",
-        "all messages from node_1 to node_2 arrive. 1->2.3 is only the third of them, and *->2 is everything for node_2",
-        "the same, without 1->2.3",
-        "the same",
-    ],
-    [
-        "drop 1->2",
-        "these messages are lost. The leader's next message brings lost entries again",
-        "the same, without 1->2.3",
-        "these messages are lost, and their callers get an exception",
-    ],
-    ["duplicate 1->2", "these messages will arrive twice", NEVER, NEVER],
-    ["append 1 \"SET 5\"", "a client asks node_1 to append this string", "the same", "the same"],
-    [
-        "read 1",
-        "a client asks node_1 for the committed strings. read 1 \"pets\" asks for the list of this key",
-        "the same",
-        NEVER,
-    ],
-    [
-        "put 1 \"pets\" \"cat\"",
-        "a client asks node_1 to give this key a new list. append-to adds to its list",
-        "the same",
-        NEVER,
-    ],
-    ["crash 1", "node_1 dies; its disk stays", "kill -9", "kill -9; its files stay"],
-    ["restart 1", "node_1 starts again", "the same", "node_1 starts, with your file as it is now"],
-    ["cut 1->2", "nothing passes from node_1 to node_2 any more", "the same", "the same"],
-    ["partition 1 | 2 3", "nothing passes between these parts", "the same", "the same"],
-    ["heal", "everything passes again. heal 1->2 heals one direction", "the same", "the same"],
-    ["snapshot 1", "node_1 replaces its committed entries by a snapshot", NEVER, NEVER],
-    [
-        "run 2s",
-        "time passes: all timers run, and messages take no time",
-        "2 seconds pass",
-        "time passes for all nodes, and messages arrive",
-    ],
-    [
-        "see 2 3: COMMIT \"SET 5\"",
-        "a claim: node_2 and node_3 have each printed such a line",
-        "the same. The line may still come: it fails after 5 s without news",
-        "a claim about its calls and prints: see 1: request_vote(1, 2) = True, or see 1: leads",
-    ],
-    [
-        "never 3: LEADER",
-        "a claim: until now node_3 has printed no such line",
-        "the same",
-        "the same about calls and prints",
-    ],
-    [
-        "goal 6 see 3: LEADER",
-        "what the reader must reach after this line, and the fewest moves for it, if you know them",
-        NEVER,
-        NEVER,
-    ],
-    ["vote 1 5 2", NEVER, NEVER, "somebody asks node_1 for its vote in term 5, for node_2"],
-    [
-        "play 2 refuses",
-        NEVER,
-        NEVER,
-        "the story itself plays node_2, which refuses its vote. With play 2 votes it grants it; with play 2 full it does so, too, and refuses each string",
-    ],
-];
-/// What [`COMMANDS`] says of nodes that do not have the command.
-pub const NEVER: &str = "not possible";
 
 /// What a line of a story says. Virtual nodes, processes and a student's own nodes carry it out in different ways.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,7 +119,7 @@ impl<C: ReadClaim> Instruction<C> {
             "goal" => goal(rest, members)?,
             "vote" | "play" => for_students(command, &words, members)?,
             _ => {
-                let mut known: Vec<&str> = COMMANDS.iter().filter_map(|[usage, ..]| usage.split(' ').next()).collect();
+                let mut known: Vec<&str> = COMMANDS.iter().filter_map(|help| help.usage.split(' ').next()).collect();
                 known.extend(["append-to"]);
                 known.dedup();
                 return Err(match nearest(&command.to_lowercase(), known.iter().copied()) {

@@ -31,7 +31,7 @@ fn line(random: &mut Random) -> String {
         20 => format!("cut {a}->{b}"),
         21 => "heal".to_string(),
         22 => format!("run {}s", random.below(20)),
-        _ => COMMANDS[random.below(COMMANDS.len() as u64) as usize][0].to_string(),
+        _ => COMMANDS[random.below(COMMANDS.len() as u64) as usize].usage.to_string(),
     };
     if random.below(30) == 0 {
         let mut words: Vec<&str> = line.split(' ').collect();

@@ -1,7 +1,7 @@
 //! Carries out the commands of a story with held nodes.
 
 use raft_lab::http::xml_rpc::Value;
-use raft_lab::play::{Instruction, Members, Messages, NEVER, network};
+use raft_lab::play::{Instruction, Members, Messages, network};
 use raft_lab::types::{Command, NodeId};
 
 use super::claims::CallClaim;
@@ -18,7 +18,7 @@ fn wrong<T>(why: impl Into<String>) -> Result<T, Halt> {
 }
 
 fn cannot<T>(why: &str) -> Result<T, Halt> {
-    wrong(format!("{NEVER} with a student's node: {why}"))
+    wrong(format!("not possible with a student's node: {why}"))
 }
 
 impl World {
