@@ -37,7 +37,7 @@ impl<'a> Trial<'a> {
     /// Starts three nodes, and carries out these lines of a story.
     pub fn begin(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, Objection> {
         world.clear();
-        world.max_bytes = MAX_BYTES;
+        world.max_bytes = Some(MAX_BYTES);
         let mut trial = Trial { world, story: Vec::new(), written: 0, gone: BTreeSet::new() };
         trial.tell("lab 3")?;
         lines.iter().try_for_each(|line| trial.tell(line))?;

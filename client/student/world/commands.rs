@@ -6,7 +6,8 @@ use raft_lab::types::{Command, NodeId};
 
 use super::claims::CallClaim;
 use super::connections::HeldMessage;
-use super::{ANSWER_TICKS, Halt, MAX_AT_ONCE, World, not_held};
+use super::limits::MAX_AT_ONCE;
+use super::{ANSWER_TICKS, Halt, World, not_held};
 use crate::student::ALL;
 use crate::student::history::{NodeState, RunEvent, Who};
 

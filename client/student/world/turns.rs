@@ -7,7 +7,8 @@ use raft_lab::types::NodeId;
 
 use super::connections::{HeldMessage, PORT, ROUND, seconds};
 use super::control::{ControlConnection, ProcessMessage};
-use super::{Halt, HeldNode, MAX_AT_ONCE, TICK, World, not_held};
+use super::limits::MAX_AT_ONCE;
+use super::{Halt, HeldNode, TICK, World, not_held};
 use crate::student::ALL;
 use crate::student::history::{NodeState, Who};
 
@@ -106,7 +107,10 @@ impl World {
                 }
                 ProcessMessage::Ended | ProcessMessage::Hello(..) => return Ok(false),
                 ProcessMessage::NotHeld(why) => return not_held(format!("{id} {why}")),
-                ProcessMessage::Prints { at, data } => self.prints(id, at, &data)?,
+                ProcessMessage::Prints { at, data } => {
+                    self.spend(data.len())?;
+                    self.prints(id, at, &data);
+                }
                 ProcessMessage::Flushes => self.node(id).flushes = true,
                 ProcessMessage::Hides(does) => {
                     self.history.unseen.get_or_insert(format!("{id} {}", plain(&does)));

@@ -1,0 +1,69 @@
+//! Turns the output of a held node into events: printed lines and exceptions. `output.rs` reads the output of nodes
+//! that run in real time.
+
+use std::path::PathBuf;
+
+use raft_lab::types::NodeId;
+
+use super::history::RunEvent;
+use super::output::LONGEST_LINE;
+use super::traceback::{LineKind, Traceback};
+
+/// The output of one node since it was started.
+pub struct HeldOutput {
+    node: NodeId,
+    /// The node's working directory, where it runs a copy of the student's `file`.
+    home: PathBuf,
+    file: PathBuf,
+    /// The beginning of a line whose end it has not yet printed.
+    unfinished: Vec<u8>,
+    traceback: Traceback,
+    last_exception: Option<String>,
+}
+
+impl HeldOutput {
+    pub fn new(node: NodeId, home: PathBuf, file: PathBuf) -> HeldOutput {
+        HeldOutput { node, home, file, unfinished: Vec::new(), traceback: Traceback::default(), last_exception: None }
+    }
+
+    /// Takes more output, and returns the events of the lines that are complete now.
+    pub fn add(&mut self, data: &[u8]) -> Vec<RunEvent> {
+        let mut text = std::mem::take(&mut self.unfinished);
+        text.extend_from_slice(data);
+        let mut events = Vec::new();
+        for line in text.split_inclusive(|byte| *byte == b'\n').flat_map(|line| line.chunks(LONGEST_LINE)) {
+            if line.ends_with(b"\n") || line.len() == LONGEST_LINE {
+                events.extend(self.read(String::from_utf8_lossy(line).trim_end()));
+            } else {
+                self.unfinished = line.to_vec();
+            }
+        }
+        events
+    }
+
+    /// Takes text without an end of line as a whole line.
+    pub fn flush(&mut self) -> Option<RunEvent> {
+        let text = std::mem::take(&mut self.unfinished);
+        if text.is_empty() { None } else { self.read(&String::from_utf8_lossy(&text)) }
+    }
+
+    pub fn last_exception(&self) -> Option<&str> {
+        self.last_exception.as_deref()
+    }
+
+    /// `None`: the line is empty, or part of a traceback that has not ended yet.
+    fn read(&mut self, line: &str) -> Option<RunEvent> {
+        let copy = self.home.join(self.file.file_name().unwrap_or_default()).display().to_string();
+        let text = line.replace(&copy, &self.file.display().to_string()).replace(&self.home.display().to_string(), "~");
+        match self.traceback.read(&text, &self.file) {
+            // After such a line comes the exception itself.
+            LineKind::Text if text.is_empty() || text.starts_with("Exception in thread ") => None,
+            LineKind::Text => Some(RunEvent::Printed(self.node, text)),
+            LineKind::Exception(exception) => {
+                self.last_exception = Some(exception.text.clone());
+                Some(RunEvent::Raised(self.node, exception))
+            }
+            LineKind::Own | LineKind::Elsewhere => None,
+        }
+    }
+}
