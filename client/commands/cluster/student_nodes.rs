@@ -14,7 +14,7 @@ use crate::reach::faults::FaultResults;
 use crate::server::idle::IdleWriters;
 use crate::server::nodes::{Nodes, SEND_TIMEOUT};
 use crate::student::ALL;
-use crate::student::history::{LinkFault, RunEvent};
+use crate::student::history::{History, LinkFault, RunEvent};
 use crate::student::network::Network;
 use crate::student::processes::Processes;
 use crate::terminal::output::Failure;
@@ -48,36 +48,38 @@ impl StudentNodes {
     }
 
     fn carry_out(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
-        let mut history = self.network.history();
-        let links = &mut history.links;
         match fault {
+            Fault::Cut { way, peers } => {
+                let links = &mut self.record(node, fault).links;
+                links.extend(peers.iter().filter(|_| *way != Way::From).map(|peer| ((node, *peer), LinkFault::Cut)));
+                links.extend(peers.iter().filter(|_| *way != Way::To).map(|peer| ((*peer, node), LinkFault::Cut)));
+            }
+            Fault::Delay { peer, by } => {
+                _ = self.record(node, fault).links.insert((node, *peer), LinkFault::Delay(*by))
+            }
+            Fault::Heal => self.record(node, fault).links.retain(|(from, to), _| *from != node && *to != node),
+            Fault::Crash { back_after: None } => {
+                drop(self.record(node, fault));
+                self.processes().stop(node);
+            }
+            Fault::Pause { lasts } => {
+                drop(self.record(node, fault));
+                self.processes().pause(node, *lasts).map_err(|why| NoAnswer::declined(why.words()))?;
+            }
             Fault::Loss { .. }
             | Fault::Held { .. }
             | Fault::Timer { .. }
             | Fault::Timeout
-            | Fault::Crash { back_after: Some(_) } => {
-                return Err(NoAnswer::declined("not with a student's nodes"));
-            }
-            Fault::Cut { way, peers } => {
-                links.extend(peers.iter().filter(|_| *way != Way::From).map(|peer| ((node, *peer), LinkFault::Cut)));
-                links.extend(peers.iter().filter(|_| *way != Way::To).map(|peer| ((*peer, node), LinkFault::Cut)));
-            }
-            Fault::Delay { peer, by } => _ = links.insert((node, *peer), LinkFault::Delay(*by)),
-            Fault::Heal => links.retain(|(from, to), _| *from != node && *to != node),
-            Fault::Pause { .. } | Fault::Crash { .. } => {}
-        }
-        history.disturb(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
-        drop(history);
-        match fault {
-            Fault::Crash { .. } => self.processes().stop(node),
-            Fault::Pause { lasts } => {
-                self.processes().pause(node, *lasts).map_err(|why| NoAnswer::declined(why.words()))?;
-            }
-            // Carried out by the links, or refused above.
-            Fault::Cut { .. } | Fault::Delay { .. } | Fault::Loss { .. } | Fault::Heal | Fault::Timeout => {}
-            Fault::Held { .. } | Fault::Timer { .. } => {}
+            | Fault::Crash { back_after: Some(_) } => return Err(NoAnswer::declined("not with a student's nodes")),
         }
         Ok(())
+    }
+
+    /// Adds the fault to the history, and returns the history still locked. [`Processes`] takes the same lock.
+    fn record(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
+        let mut history = self.network.history();
+        history.disturb(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
+        history
     }
 }
 
