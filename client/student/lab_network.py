@@ -5,7 +5,7 @@ client/student/network.rs. All other addresses refuse connections, as in the lab
 This is not a sandbox: the node runs with the user's rights.
 """
 import _socket, _thread, atexit, errno, os, random, re, signal, socket, sys, threading, time, traceback, weakref
-ME, DIRECTORY, LAB = int(os.environ['EXAM_ID']), int(os.environ['EXAM_DIRECTORY']), 1234
+ME, DIRECTORY, LAB = int(os.environ['RAFT_LAB_ID']), int(os.environ['RAFT_LAB_DIRECTORY']), 1234
 
 
 # --- The directory of client/student/network.rs: one line to it, and one line back.
@@ -183,11 +183,11 @@ def watch(event, given):
             ask('unseen', ME, 'writes %s, which all nodes share here; each container has its own' % path)
 
 
-watches, FOLDER = True, os.path.realpath(os.path.join(os.environ['EXAM_FOLDER'], 'node_%d' % ME))
+watches, FOLDER = True, os.path.realpath(os.path.join(os.environ['RAFT_LAB_FOLDER'], 'node_%d' % ME))
 if hasattr(sys, 'addaudithook'):            # from Python 3.8 on
     sys.addaudithook(watch)
 
-seed, main = os.environ.get('EXAM_SEED'), int(os.environ.get('EXAM_MAIN', os.getpid()))
+seed, main = os.environ.get('RAFT_LAB_SEED'), int(os.environ.get('RAFT_LAB_MAIN', os.getpid()))
 if seed is None:
     # All nodes begin with the file at the same moment, so the slow imports come first.
     import argparse, enum, http.client, http.server, sched, xmlrpc.client, xmlrpc.server
@@ -195,9 +195,9 @@ if seed is None:
     life = open_line('hello', ME)
     seed = life.recv(64).decode()
     os.set_inheritable(life.fileno(), True)
-    os.environ.update(EXAM_SEED=seed, EXAM_MAIN=str(main), EXAM_LIFE=str(life.fileno()))
+    os.environ.update(RAFT_LAB_SEED=seed, RAFT_LAB_MAIN=str(main), RAFT_LAB_LIFE=str(life.fileno()))
 elif main == os.getpid():                   # the node has started itself again in the same process, by exec()
-    life = _socket.socket(fileno=int(os.environ['EXAM_LIFE']))
+    life = _socket.socket(fileno=int(os.environ['RAFT_LAB_LIFE']))
 if main == os.getpid():                     # otherwise the node has started this process
     atexit.register(end)
     _thread.start_new_thread(live, ())
@@ -222,4 +222,4 @@ from http.server import BaseHTTPRequestHandler as Handler
 _log, _line = Handler.log_request, Handler.log_message
 Handler.log_request = lambda self, *a: None if type(self).log_message is _line else _log(self, *a)
 
-sys.path.insert(0, os.environ['EXAM_BESIDE'])   # the file is a copy: here are the modules beside the student's own
+sys.path.insert(0, os.environ['RAFT_LAB_BESIDE'])   # the file is a copy: here are the modules beside the student's own

@@ -49,8 +49,8 @@ impl Network {
         let (directory, questions) = listen()?;
         let (relay, calls) = listen()?;
         let network = Arc::new(Network { clock: Stopwatch::default(), directory, relay, history: Mutex::default() });
-        serve(&network, questions, Network::answer_question)?;
-        serve(&network, calls, Network::relay)?;
+        serve("directory", &network, questions, Network::answer_question)?;
+        serve("relay", &network, calls, Network::relay)?;
         Ok(network)
     }
 
@@ -98,7 +98,7 @@ impl Network {
     /// - `hello 1`: a process of node_1 begins;
     /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2, from port 49152. Port 0: it only looks up the name;
     /// - `serve 1 1234 49153 all`: node_1 listens on port 49153 instead of 1234. `own`: at localhost alone;
-    /// - `unseen 1 sends …`: node_1 does what the exam cannot see.
+    /// - `unseen 1 sends …`: node_1 does what the live page cannot show.
     ///
     /// A port like `1234/udp` is for datagrams.
     fn answer_question(&self, stream: TcpStream) -> io::Result<()> {
@@ -165,7 +165,7 @@ impl Network {
             return "refused".to_string();
         };
         if own != other {
-            let way = || format!("{own} calls port {port} of {other}, which the exam cannot see");
+            let way = || format!("{own} calls port {port} of {other}, which the live page cannot show");
             history.unseen.get_or_insert_with(way);
         }
         there.to_string()
@@ -276,8 +276,9 @@ impl Network {
     }
 }
 
-/// Starts a thread that accepts connections. Each connection gets a thread of its own.
+/// Starts a thread that accepts connections. Each connection gets a thread of its own, with the same name.
 fn serve(
+    name: &'static str,
     network: &Arc<Network>,
     listener: TcpListener,
     work: fn(&Network, TcpStream) -> io::Result<()>,
@@ -287,15 +288,25 @@ fn serve(
         for stream in listener.incoming().flatten().take_while(|_| !network.is_over()) {
             let network = network.clone();
             // If no thread starts, the connection closes. An error of `work` has closed it, too.
-            let _ = start_thread("exam", move || work(&network, stream));
+            let _ = start_thread(name, move || work(&network, stream));
         }
     };
-    start_thread("exam", accept).map(drop)
+    start_thread(name, accept).map(drop)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_call_to_another_port_is_named_as_missing_from_the_live_page() {
+        let network = Network::open().unwrap();
+        network.history().ports.insert((NodeId(2), "5000".to_string()), 49152);
+        assert_eq!(network.call_other_port(NodeId(1), NodeId(2), "5000"), "49152");
+        network.end();
+        let remark = network.history().remark();
+        assert!(remark.starts_with("node_1 calls port 5000 of node_2, which the live page cannot show"), "{remark}");
+    }
 
     #[test]
     fn exceptions_without_a_pause_take_little_memory_and_stop_no_call() {
