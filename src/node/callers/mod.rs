@@ -1,5 +1,5 @@
 //! Who connects to this node: a thread for each caller reads what it says, and puts it into the inbox of the raft loop.
-//! This room touches neither the algorithm nor the disk.
+//! This module touches neither the algorithm nor the disk.
 
 mod caller;
 mod client;
