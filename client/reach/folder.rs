@@ -1,4 +1,4 @@
-//! Temporary folders that are deleted when the program ends, also after Ctrl-C or `kill -9`.
+//! Creates temporary folders that are deleted when the program ends, also after Ctrl-C or `kill -9`.
 //!
 //! The standard library cannot catch signals. So each folder has a keeper: another process of this program, in its own
 //! process group, which Ctrl-C does not reach. It creates the folder, waits until its standard input closes, and

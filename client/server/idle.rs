@@ -1,4 +1,4 @@
-//! Connections and sessions that are not in use, so that a request need not open new ones.
+//! Pools idle connections and sessions, so that a request need not open new ones.
 
 use std::sync::Mutex;
 

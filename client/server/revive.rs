@@ -1,4 +1,4 @@
-//! Who can start a node again: this program, or a person.
+//! Restarts a stopped node, or tells the user how to do it.
 
 use raft_lab::types::NodeId;
 

@@ -1,4 +1,4 @@
-//! What the services of all ports share.
+//! Holds the state that the handlers of all ports share.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};

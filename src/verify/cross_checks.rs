@@ -1,6 +1,6 @@
-//! What the lines of one node claim about another node: that it gave its vote (§5.2), or that it has an entry (§5.3).
-//! The other node's own lines must not contradict that. If they do not show a vote, there was none; but only if no line
-//! is missing between the beginning of the term and a later term.
+//! Checks what one node logs about another one against that node's own lines: that it gave its vote (§5.2), or that it
+//! has an entry (§5.3). If its lines do not show a vote, there was none; but only if no line is missing between the
+//! beginning of the term and a later term.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The client binary against played nodes: the test has their answers, and checks the client's requests.
+//! Tests how the client finds the leader, retries and reads pages. The nodes are mocks: the test has their answers, and
+//! checks the requests.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;

@@ -1,5 +1,4 @@
-//! HTTP as in the handout, with the program that students use, and what is refused. `src/http` has the tests of the
-//! bytes.
+//! Tests the HTTP server as the handout uses it, and what it refuses. `src/http` has the tests of the bytes.
 
 mod experiment;
 

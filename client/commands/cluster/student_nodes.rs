@@ -1,4 +1,4 @@
-//! A student's nodes in real time, as the page's buttons use them.
+//! Carries out the buttons of the live page on a student's nodes: appends, faults and the split vote.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;

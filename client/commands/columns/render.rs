@@ -1,4 +1,4 @@
-//! The rows in a terminal: the time, then a column for each node.
+//! Prints the rows as text: the time, then a column for each node.
 
 use raft_lab::event::paint;
 use raft_lab::text::{TimeOfDay, lasting};

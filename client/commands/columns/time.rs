@@ -1,4 +1,4 @@
-//! Times of day: on the command line, and in the rows.
+//! Parses the times of `--from` and `--to`, and formats the times in the rows.
 
 use std::time::Duration;
 

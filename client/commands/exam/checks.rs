@@ -1,4 +1,4 @@
-//! The table of all checks.
+//! Lists all checks of the exam, each with its name and its function.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The report on a file: a table and the proof of each FAIL. Also the rows of the spreadsheet.
+//! Formats the report on a file, with the proof of each FAIL, and the rows of the spreadsheet.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! The lab's four runs, and other checks with three nodes of the student.
+//! Implements the checks that run three nodes of the student, among them the lab's four runs.
 
 use std::ops::Range;
 

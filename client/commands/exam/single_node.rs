@@ -1,4 +1,5 @@
-//! Harder checks with one node of the student. The story answers for the others, so it can choose the worst moments.
+//! Implements the checks that run one node of the student. The exam answers for the other two, so it can choose the
+//! worst moments.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;

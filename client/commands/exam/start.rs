@@ -1,4 +1,4 @@
-//! The first check: the nodes start. If they do not, it looks for the reason in the file.
+//! Checks that the nodes start. If they do not, it looks for the reason in the file.
 
 use std::fs;
 use std::path::Path;

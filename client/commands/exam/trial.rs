@@ -1,4 +1,5 @@
-//! How a check moves the nodes and reports a FAIL. Each step is a line of a story that `client play` can play, too.
+//! Controls the nodes during one check, and builds its FAIL. Each step is recorded as a line of a story, which `client
+//! play` can repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

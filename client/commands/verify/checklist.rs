@@ -1,4 +1,4 @@
-//! The lab's own checklist: what a grader looks for in a run, each with the line that shows it.
+//! Looks for each item of the lab's checklist in a run, and finds the line that shows it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Says in words which lines are missing from the logs, or were changed.
+//! Describes which lines are missing from the logs, or were changed.
 
 use raft_lab::verify::logs::{Hole, Logs};
 

@@ -1,4 +1,4 @@
-//! The verdict as a teacher reads it: on one screen.
+//! Formats the report of `client verify`, so that it fits on one screen.
 
 use std::fmt::Write;
 

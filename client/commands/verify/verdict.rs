@@ -1,4 +1,4 @@
-//! The last line of the report, and the exit code that says the same.
+//! Decides the last line of the report, and the exit code.
 
 use std::collections::BTreeSet;
 

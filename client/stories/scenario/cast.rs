@@ -1,4 +1,4 @@
-//! The nodes in a scenario: processes of this program on loopback, or a cluster that the user names.
+//! Starts and kills the nodes of a scenario as processes on loopback, or connects to a cluster that the user names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! What a scenario prints: short paragraphs, each step, each claim, and the log lines that prove it.
+//! Prints a scenario: short paragraphs, each step, each claim, and the log lines that prove it.
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};

@@ -1,4 +1,4 @@
-//! A story that processes can play.
+//! Reads a story, and checks that processes can play it.
 
 use raft_lab::play::{self, Instruction, Line, Story};
 

@@ -1,4 +1,4 @@
-//! An election without a winner (§5.2), for `client split-vote` and for the page's button.
+//! Forces an election without a winner (§5.2), for `client split-vote` and for the page's button.
 //!
 //! It is a story like the others. The candidates ask for votes before any of them hears of another, and each voter
 //! hears its own candidate first. So the votes are shared evenly, and nobody has a majority without the vote of the old

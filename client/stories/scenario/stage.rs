@@ -1,5 +1,5 @@
-//! The nodes while a scenario is played: it collects their lines, sends faults, and waits for conditions. Nothing
-//! relies on a fixed time.
+//! Collects the log lines of the nodes during a scenario, sends faults, and waits for conditions. Nothing relies on a
+//! fixed time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Finds out whether the student's file has changed, or a module beside it.
+//! Detects changes of the student's file, and of the modules beside it.
 
 use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! A new user's problems: typing mistakes, a full output, a node that hangs, waiting.
+//! Tests a new user's problems: typing mistakes, a full output, a node that hangs, waiting.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};

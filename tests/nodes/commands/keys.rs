@@ -1,4 +1,4 @@
-//! The client binary's commands on keys, against played nodes and against real ones.
+//! Tests `client put`, `get`, `keys` and `append --key`, against mock nodes and real ones.
 
 use std::io::{Read, Write};
 use std::process::Stdio;

@@ -1,3 +1,6 @@
+//! Tests the commands of `client/commands`. `tests/nodes/exam.rs` tests the exam, and `tests/nodes/server.rs` tests
+//! `client web`.
+
 mod bench;
 mod cluster;
 mod columns;

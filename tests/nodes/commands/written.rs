@@ -1,4 +1,5 @@
-//! Flags that name a file to write: what is there is replaced only if it is empty, or of the same command.
+//! Tests the flags that name an output file: an existing file is replaced only if it is empty, or from the same
+//! command.
 
 use std::fs;
 
