@@ -1,0 +1,108 @@
+//! Tests `.ci/lint` on a copy of the project's scripts, with new files added. It needs the linters that `.ci/run`
+//! installs: `cargo test --test lint -- --ignored`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const LIST: &str = ".ci/lint-exclude.txt";
+const EXCLUDED: &str = include_str!("../.ci/lint-exclude.txt");
+
+const TYPED_JS: &str = "/** @param {number[]} [terms] */\nconst last = (terms) => terms?.at(-1) ?? 0;\nlast();\n";
+const UNTYPED_JS: &str = "const last = (terms) => terms.at(-1);\nlast([]);\n";
+const TYPED_PY: &str = r#""""Terms."""
+from held import control
+
+
+def name(term: int) -> str:
+    """Its name."""
+    return f'{control.__name__} {term}'
+"#;
+const UNTYPED_PY: &str = r#""""Terms."""
+
+
+def after(term):
+    """The next one."""
+    return term + 1
+"#;
+
+/// A folder with the check and the excluded files.
+struct Project(PathBuf);
+
+impl Project {
+    fn new(name: &str) -> Project {
+        let project = Project(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("lint-{name}")));
+        let _ = fs::remove_dir_all(&project.0);
+        fs::create_dir_all(project.0.join("src")).unwrap();
+        for path in EXCLUDED.lines().chain([".ci/lint", ".ci/eslintrc.json", LIST]) {
+            project.write(path, &fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap());
+        }
+        project
+    }
+
+    fn write(&self, path: &str, text: &str) {
+        let path = self.0.join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    /// Runs the check. It must end with this exit code, and print each of these texts.
+    #[track_caller]
+    fn expect(&self, code: i32, texts: &[&str]) {
+        let output = Command::new("bash").arg(self.0.join(".ci/lint")).output().unwrap();
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{printed}");
+        for text in texts {
+            assert!(printed.contains(text), "{text:?} is not in:\n{printed}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs the linters"]
+fn typed_sources_and_untyped_tests_pass() {
+    let project = Project::new("good");
+    project.write("client/page/browser/new.js", TYPED_JS);
+    project.write("client/page/browser/same names.js", TYPED_JS);
+    project.write("client/student/held/terms.py", TYPED_PY);
+    // A browser test runs a script as the body of a function.
+    project.write("tests/nodes/new.js", &format!("{UNTYPED_JS}return 1;\n"));
+    project.write("tests/nodes/terms.py", UNTYPED_PY);
+    project.expect(
+        0,
+        &[
+            "eslint, new files in .ci src client: 2",
+            "eslint, new files in tests: 1",
+            "tsc, new files in .ci src client: 2",
+            "pylint, new files in .ci src client tests: 2",
+            "mypy, new files in .ci src client: 1",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "needs the linters"]
+fn each_tool_reports_a_new_file() {
+    let project = Project::new("bad");
+    project.write("client/new.js", &format!("{UNTYPED_JS}debugger;\n"));
+    project.write("client/terms.py", UNTYPED_PY);
+    project.write("tests/new.js", "const unused = 1;\n");
+    project.write("tests/unused.py", "\"\"\"Nothing.\"\"\"\nimport os\n");
+    let findings = ["no-debugger", "no-unused-vars", "implicitly has an 'any' type", "unused-import", "no-untyped-def"];
+    project.expect(1, &[&findings[..], &["5 checks have failed"]].concat());
+}
+
+#[test]
+#[ignore = "needs the linters"]
+fn the_list_of_excluded_files_only_gets_shorter() {
+    let project = Project::new("list");
+    project.write("client/new.js", UNTYPED_JS);
+    project.write(LIST, &format!("{EXCLUDED}client/new.js\n"));
+    project.expect(2, &["has grown"]);
+    let (first, rest) = EXCLUDED.split_once('\n').unwrap();
+    project.write(LIST, rest);
+    project.expect(2, &["set excluded="]);
+    project.write(LIST, EXCLUDED);
+    fs::remove_file(project.0.join(first)).unwrap();
+    project.expect(2, &[&format!("{first} does not exist")]);
+}
