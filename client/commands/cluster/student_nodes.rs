@@ -11,8 +11,8 @@ use raft_lab::wire::fault::{Fault, Way};
 
 use crate::reach::connection::NoAnswer;
 use crate::reach::faults::FaultResults;
-use crate::server::idle::IdleWriters;
 use crate::server::nodes::{Nodes, SEND_TIMEOUT};
+use crate::server::pool::IdleWriters;
 use crate::student::ALL;
 use crate::student::history::{History, LinkFault, RunEvent};
 use crate::student::network::Network;

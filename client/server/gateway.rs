@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use super::idle::{Idle, IdleWriters};
 use super::nodes::{Nodes, RaftNodes};
+use super::pool::{Idle, IdleWriters};
 use super::revive::Revive;
 use crate::page::play::{Player, VirtualNodes};
 use crate::page::tape::Tape;
