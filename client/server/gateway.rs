@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use super::nodes::{Nodes, RaftNodes};
-use super::pool::{Idle, IdleWriters};
+use super::pool::{Pool, WriterPool};
 use super::revive::Revive;
 use crate::page::play::{Player, VirtualNodes};
 use crate::page::tape::Tape;
@@ -34,9 +34,9 @@ pub struct Gateway {
     pub nodes: Box<dyn Nodes>,
     /// Plays one story at a time, so that many requests do not take more than one processor.
     pub player: Mutex<Box<dyn Player>>,
-    pub writers: IdleWriters,
+    pub writers: WriterPool,
     /// Idle connections for reads: from one node, or from the leader.
-    pub readers: Idle<Pages>,
+    pub readers: Pool<Pages>,
     /// The strings of the page that are not appended yet, and when each came.
     pub sending: Mutex<VecDeque<(Arc<str>, Instant)>>,
     /// Held while a split vote is under way.
@@ -54,8 +54,8 @@ impl Gateway {
             source: Source::Live,
             revive: Revive::ByHand,
             player: Mutex::new(Box::new(VirtualNodes)),
-            writers: Idle::default(),
-            readers: Idle::default(),
+            writers: Pool::default(),
+            readers: Pool::default(),
             sending: Mutex::default(),
             splitting: Mutex::default(),
         }

@@ -14,18 +14,18 @@ use crate::terminal::output::Failure;
 const MAX_IDLE: usize = 128;
 
 /// Idle connections or sessions. The one that was used last is at the end.
-pub struct Idle<T>(Mutex<Vec<T>>);
+pub struct Pool<T>(Mutex<Vec<T>>);
 
 /// Idle sessions for writes of keys, and for the strings of the page.
-pub type IdleWriters = Idle<Writer>;
+pub type WriterPool = Pool<Writer>;
 
-impl<T> Default for Idle<T> {
-    fn default() -> Idle<T> {
-        Idle(Mutex::default())
+impl<T> Default for Pool<T> {
+    fn default() -> Pool<T> {
+        Pool(Mutex::default())
     }
 }
 
-impl<T> Idle<T> {
+impl<T> Pool<T> {
     /// Takes the one that was used last, of those that fit.
     pub fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
         let mut idle = unpoisoned(self.0.lock());
@@ -43,7 +43,7 @@ impl<T> Idle<T> {
     }
 }
 
-impl IdleWriters {
+impl WriterPool {
     /// Makes a change in an idle session, or in a new one. Returns the id of its entry, or `None` if the store has
     /// forgotten that. An error also says whether the change may still be made.
     pub fn write(&self, options: &Options, whom: Whom, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn connections_that_nobody_needs_make_room() {
-        let idle = Idle::default();
+        let idle = Pool::default();
         (0..2 * MAX_IDLE).for_each(|_| idle.keep("seldom"));
         idle.keep("often");
         assert_eq!(idle.take(|kind| *kind == "often"), Some("often"));

@@ -12,7 +12,7 @@ use raft_lab::wire::fault::{Fault, Way};
 use crate::reach::connection::NoAnswer;
 use crate::reach::faults::FaultResults;
 use crate::server::nodes::{Nodes, SEND_TIMEOUT};
-use crate::server::pool::IdleWriters;
+use crate::server::pool::WriterPool;
 use crate::student::ALL;
 use crate::student::history::{History, LinkFault, RunEvent};
 use crate::student::network::Network;
@@ -85,7 +85,7 @@ impl StudentNodes {
 
 impl Nodes for StudentNodes {
     /// Like the course's client: looks for the leader, and gives it the string.
-    fn append(&self, text: &Arc<str>, _: &IdleWriters) -> Result<Option<EntryId>, (Failure, bool)> {
+    fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
         let ask = |node, method, params, patience| self.network.ask(node, method, params, patience);
         let leads = |node: &NodeId| self.network.serves(*node) && ask(*node, "is_leader", Vec::new(), SAYS).is_yes();
         let began = Instant::now();
