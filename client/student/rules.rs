@@ -1,5 +1,5 @@
-//! The rules of the lab, and which of them a run breaks. In doubt a rule holds. The exam and the page use the same
-//! rules.
+//! Finds the rules of the lab that a student's nodes break, for the exam and for the page. A rule counts as broken only
+//! if the calls prove it.
 
 use std::collections::BTreeSet;
 use std::ops::RangeFrom;
