@@ -21,7 +21,7 @@
 //! An answer of many lines ends with a line that begins with `end`. Bad input gets one `error …` line, then the
 //! connection is closed.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use super::status::STATUS;
 use crate::settings::cluster::check_address;
 use crate::text::{Field, Fields, Form, TextError, Tokens, lines, one_of, plain, shorten, unplain};
 use crate::types::field::{push_id, read_real_id, real_id};
-use crate::types::{ClientId, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
+use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
 
 /// The most strings in one page of `log`.
 pub const LOG_PAGE: usize = 1000;
@@ -72,6 +72,15 @@ pub enum Request {
 }
 
 impl Request {
+    /// The request that puts this command into the log. `None`: only a leader appends such a command.
+    pub fn for_command(command: Command) -> Option<Request> {
+        match command {
+            Command::Append { session, text } => Some(Request::Append { session, text }),
+            Command::Write { session, write } => Some(Request::Write { session, write }),
+            Command::Noop | Command::Names(_) | Command::Readmit { .. } => None,
+        }
+    }
+
     /// Does it change anything? All other requests are questions.
     pub fn is_change(&self) -> bool {
         matches!(self, Request::Append { .. } | Request::Write { .. } | Request::Readmit { .. } | Request::Fault(_))
@@ -283,6 +292,10 @@ const HELP: &str =
     "one request a line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
 impl Answer {
+    pub fn error(code: ErrorCode, text: &str) -> Answer {
+        Answer::Error { code, text: text.to_string() }
+    }
+
     /// The answer to a line that [`Request::decode`] could not read.
     pub fn refusing(line: &str, error: &TextError) -> Answer {
         // A node also understands the `hello` of its peers.
@@ -313,6 +326,15 @@ impl Answer {
         let kind = if real_id(first).is_some() { "" } else { tokens.word("an answer")? };
         tokens.fields_by_name();
         Answer::take_fields(kind, &mut tokens)
+    }
+}
+
+/// The line of the protocol.
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut line = String::new();
+        self.encode(&mut line);
+        f.write_str(&line)
     }
 }
 

@@ -4,6 +4,7 @@
 //! all the time explores less than many runs with a few.
 
 use crate::policy::Window;
+use crate::settings::cluster::Cluster;
 use crate::text::random::Random;
 use crate::types::Index;
 
@@ -227,6 +228,10 @@ impl Profile {
             think: 3 * MS,
             ..self
         }
+    }
+
+    pub fn cluster(&self) -> Cluster {
+        Cluster::of_size(self.size).unwrap_or_else(|why| panic!("{why}"))
     }
 
     /// Ends the faults: the rest of the run must make progress.

@@ -24,12 +24,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::store::Store;
 use crate::text::random::Random;
 use crate::types::{Command, Entry, EntryId, Index, KeyWrite, LOG_KEY, WriteKind};
+use crate::wire::client::{Answer, Request};
 
 use super::history::{self, Done, List, Operation, Verdict};
-use super::judge::{Checked, Judge, fail};
+use super::judge::{Checked, Failure, Judge, fail};
 
 /// Keys that are in use at the same time.
 const KEYS: u64 = 3;
@@ -56,15 +56,31 @@ pub enum Answered {
 }
 
 impl Reading {
-    /// The answer of a node with this store.
-    pub fn answer(&self, store: &Store) -> Answered {
+    pub fn request(&self) -> Request {
         match &*self.key == LOG_KEY {
-            true => Answered::Log(store.strings_from(self.from, usize::MAX, usize::MAX).strings),
-            false => {
-                let list = store.get(&self.key, 1, usize::MAX, usize::MAX);
-                Answered::List(list.map(|page| (page.changed, page.values)))
+            true => Request::Log { from: self.from, local: false },
+            false => Request::Get { key: self.key.clone(), from: 1, local: false },
+        }
+    }
+}
+
+impl Answered {
+    /// Reads the lines of a page. Simulated lists are short, so one page has all.
+    pub fn of(lines: &[Answer]) -> Result<Answered, Failure> {
+        let (mut entries, mut values) = (Vec::new(), List::new());
+        for line in lines {
+            match line {
+                Answer::Entry { id, text } => entries.push((*id, text.clone())),
+                Answer::Value(text) => values.push(text.clone()),
+                Answer::End { next, commit } if next > commit => return Ok(Answered::Log(entries)),
+                Answer::EndOfValues { next, total, changed, .. } if next > total => {
+                    return Ok(Answered::List(Some((*changed, values))));
+                }
+                Answer::NoKey { .. } => return Ok(Answered::List(None)),
+                _ => break,
             }
         }
+        fail("one answer", format!("a read is answered {lines:?}"))
     }
 }
 

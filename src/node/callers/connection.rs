@@ -88,7 +88,7 @@ fn greet(caller: &Caller, reader: &mut LineReader<Patient>) -> Result<Option<Hel
         return stranger(format!("this is {own} itself: give each node its own number and address"));
     }
     let Some(link) = node.links.get(&hello.node) else {
-        return stranger(node.no_member(hello.node));
+        return stranger(node.cluster.no_member(hello.node));
     };
     if link.faults().is_cut() {
         return Ok(None);

@@ -8,6 +8,7 @@ use crate::event::{Event, Fact};
 use crate::node::shared::Shared;
 use crate::raft::Raft;
 use crate::raft::ready::{Input, Ready};
+use crate::requests::questions::{self, Metrics};
 use crate::store::Store;
 use crate::types::{Index, Role, Term};
 use crate::wire::client::NodeStatus;
@@ -122,36 +123,18 @@ impl Replica {
     }
 
     pub fn status(&self) -> NodeStatus {
-        let raft = &self.raft;
-        let (last, snapshot) = (raft.log().last(), raft.log().base());
         let sent: Vec<_> = self.node.links.values().map(|link| link.sent()).collect();
-        let size = self.node.cluster.size();
-        NodeStatus {
-            node: self.node.id,
-            role: raft.role(),
-            term: raft.current_term(),
-            leader: raft.leader(),
-            last,
-            commit: raft.commit_index(),
-            applied: self.store.last_applied(),
-            leader_commit: raft.leader_commit(),
-            snapshot,
-            log_len: last.index - snapshot.index,
-            log_bytes: self.wal.log_bytes(),
-            snapshot_bytes: raft.snapshot().map_or(0, |meta| meta.bytes),
-            keys: self.store.keys_len() as u64,
-            peers: raft.connections(),
-            progress: raft.progress(),
+        let metrics = Metrics {
             heard: self.heard(),
-            size,
             uptime: self.node.clock.uptime(),
+            log_bytes: self.wal.log_bytes(),
             syncs: self.wal.syncs(),
             sent: sent.iter().map(|sent| sent.messages).sum(),
-            untrusted: Some(raft.untrusted().into_iter().map(|(node, why)| (node, why.name().to_owned())).collect()),
-            entries: Some(self.wal.entries()),
-            entries_per_second: Some(self.meter.before.0),
-            sent_bytes: Some(sent.iter().map(|sent| sent.bytes).sum()),
-            queue: Some(self.meter.before.1),
-        }
+            sent_bytes: sent.iter().map(|sent| sent.bytes).sum(),
+            entries: self.wal.entries(),
+            entries_per_second: self.meter.before.0,
+            queue: self.meter.before.1,
+        };
+        questions::status(&self.raft, &self.store, &metrics)
     }
 }

@@ -1,0 +1,80 @@
+//! Sends the raft loop's answers to the clients' connections, and logs the CLIENT lines. [`crate::requests`] decides
+//! what the answers are.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::replica::Replica;
+use crate::event::Fact;
+use crate::node::answers::reply::Reply;
+use crate::node::answers::{Answers, write_all};
+use crate::node::event_log::client_lines::ClientLines;
+use crate::node::inbox::ReplyTo;
+use crate::requests::{Response, questions};
+use crate::text::random::Random;
+use crate::wire::client::{Answer, Request};
+
+pub struct Clients {
+    /// The connections whose answers this turn must write.
+    to_write: Vec<Arc<Answers>>,
+    lines: ClientLines,
+    random: Random,
+}
+
+impl Clients {
+    pub fn new(now: Duration) -> Clients {
+        Clients { to_write: Vec::new(), lines: ClientLines::new(now), random: Random::from_os() }
+    }
+
+    /// Logs the line of a response, and sends its answer.
+    pub fn respond(&mut self, response: Option<Response<ReplyTo>>, replica: &Replica) {
+        let Some(Response { client, answer, line, .. }) = response else { return };
+        if let Some(line) = line {
+            self.report(&line.about, &line.text, replica);
+        }
+        self.reply(client, answer);
+    }
+
+    /// Answers a question from the store and the state as they are now.
+    pub fn answer(&mut self, request: &Request, to: ReplyTo, replica: &Replica) {
+        let reply = match request {
+            Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
+            Request::Status => Answer::Status(Box::new(replica.status())).into(),
+            read => Reply::Page(questions::page(read, &replica.store, replica.heard())),
+        };
+        self.reply(to, reply);
+    }
+
+    /// Sends an answer. [`Clients::write_answers`] writes the answers to writes.
+    pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
+        match to {
+            // The connection may be gone; then no thread waits.
+            ReplyTo::Thread(to) => drop(to.send(reply.into())),
+            ReplyTo::Loop(number, answers) => {
+                if answers.give(number, reply.into()) {
+                    self.to_write.push(answers);
+                }
+            }
+        }
+    }
+
+    /// Writes the answers that came since the last time.
+    pub fn write_answers(&mut self) {
+        write_all(&self.to_write);
+        self.to_write.clear();
+    }
+
+    /// Logs a CLIENT line. Lines `about` the same thing are counted instead, and so are those that come too fast.
+    pub fn report(&mut self, about: &str, text: &str, replica: &Replica) {
+        if let Some(text) = self.lines.say(replica.node.clock.now(), about, text) {
+            replica.report(Fact::Client { text });
+        }
+    }
+
+    /// Logs how many lines were left out, once their time is over.
+    pub fn report_left_out(&mut self, replica: &Replica) {
+        for text in self.lines.left_out(replica.node.clock.now()) {
+            replica.report(Fact::Client { text });
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! What a node answers to its clients. This module is pure: the node, `client play` and the simulation all run it.
+//!
+//! A request that changes the store waits until it is committed and applied. A read waits until a majority has
+//! confirmed that this node leads (thesis §6.4), unless it is `local`. [`Requests`] keeps the waiting requests, and
+//! turns the algorithm's results into answers. [`questions`] has the answers that need only this node's state.
+
+pub mod questions;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::raft::ready::{Input, Refusal};
+use crate::settings::cluster::Cluster;
+use crate::store::Applied;
+use crate::text::shorten;
+use crate::types::{Command, Token};
+use crate::wire::client::{Answer, ErrorCode, Request};
+
+/// A request without an answer after this long gets an error, and its connection is closed. Only a leader without a
+/// majority is this slow; without check-quorum it may stay so for ever.
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The requests that wait for the algorithm. `C` identifies the client: in a real node it is a connection.
+#[derive(Debug)]
+pub struct Requests<C> {
+    cluster: Cluster,
+    waiting: BTreeMap<Token, Waiting<C>>,
+    last_token: Token,
+}
+
+#[derive(Debug)]
+struct Waiting<C> {
+    client: C,
+    request: Request,
+    since: Duration,
+}
+
+/// Who must answer a request.
+pub enum Asked<C> {
+    /// The algorithm takes it; its answer waits.
+    Algorithm(Input),
+    /// It is answered from what this node knows.
+    Node(Request, C),
+}
+
+/// The answer to a request that has waited.
+pub struct Response<C> {
+    pub client: C,
+    pub request: Request,
+    pub answer: Answer,
+    /// What to log. A plain `ok` needs no line: the COMMIT line says the same.
+    pub line: Option<ClientLine>,
+}
+
+/// A CLIENT line. Lines `about` the same thing are counted, not repeated.
+pub struct ClientLine {
+    pub about: String,
+    pub text: String,
+}
+
+impl<C> Waiting<C> {
+    fn respond(self, answer: Answer, outcome: Option<String>) -> Response<C> {
+        let line = outcome.map(|outcome| {
+            let text = format!("{} {outcome}", named(&self.request));
+            let about = match &answer {
+                // Each attempt has another entry, so without its id the lines are the same.
+                Answer::Unknown { id, .. } => text.replace(&id.to_string(), ""),
+                _ => text.clone(),
+            };
+            ClientLine { about, text }
+        });
+        Response { client: self.client, request: self.request, answer, line }
+    }
+}
+
+impl<C> Requests<C> {
+    pub fn new(cluster: Cluster) -> Requests<C> {
+        Requests { cluster, waiting: BTreeMap::new(), last_token: 0 }
+    }
+
+    /// Lets a request wait if the algorithm must take it.
+    pub fn take(&mut self, request: Request, client: C, now: Duration) -> Asked<C> {
+        let token = self.last_token + 1;
+        let input = match &request {
+            Request::Append { session, text } => {
+                Input::Propose { token, command: Command::Append { session: *session, text: text.clone() } }
+            }
+            Request::Write { session, write } => {
+                Input::Propose { token, command: Command::Write { session: *session, write: write.clone() } }
+            }
+            Request::Readmit { node } => Input::Readmit { token, node: *node },
+            request if request.is_read() => Input::Read { token },
+            _ => return Asked::Node(request, client),
+        };
+        self.last_token = token;
+        self.waiting.insert(token, Waiting { client, request, since: now });
+        Asked::Algorithm(input)
+    }
+
+    /// The answer to the oldest request, if it has waited for [`ANSWER_TIMEOUT`].
+    pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
+        let waiting = self.waiting.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
+        let text = match waiting.request.is_read() {
+            true => "no majority has confirmed that this node leads: the read was not answered, nothing is changed",
+            false => "no majority has taken it yet: it may still be committed, or never",
+        };
+        Some(waiting.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
+    }
+
+    /// The store has applied an entry, with this result. `None`: no client of this node waits for it.
+    pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
+        let waiting = self.waiting.remove(&token?)?;
+        let why = || applied.to_string();
+        let (outcome, answer) = match applied {
+            Applied::Ok(id) | Applied::Readmitted(id) => return Some(waiting.respond(Answer::Appended(id), None)),
+            Applied::Repeated(id) => ("again", Answer::Appended(id)),
+            Applied::Full { .. } => ("refused", Answer::error(ErrorCode::Full, &why())),
+            Applied::Gap { expected } => {
+                let text = "a session's numbers are applied in order, none left out";
+                ("refused", Answer::error(ErrorCode::SessionGap { expected }, text))
+            }
+            Applied::Expired => ("refused", Answer::error(ErrorCode::SessionExpired, &why())),
+            Applied::Forgotten => ("refused", Answer::error(ErrorCode::SessionForgotten, &why())),
+            Applied::Noop => ("refused", Answer::error(ErrorCode::BadRequest, "a no-op is no request")),
+        };
+        Some(waiting.respond(answer, Some(format!("{outcome}: {applied}"))))
+    }
+
+    /// A majority has confirmed a read, and all that was committed before it is applied. The caller answers it now,
+    /// with [`questions::page`].
+    pub fn confirmed(&mut self, token: Token) -> Option<(Request, C)> {
+        self.waiting.remove(&token).map(|waiting| (waiting.request, waiting.client))
+    }
+
+    /// The algorithm has refused a request.
+    pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
+        let waiting = self.waiting.remove(&token)?;
+        let refused = |code, why: String| (format!("refused: {why}"), Answer::error(code, &why));
+        let (outcome, answer) = match refusal {
+            Refusal::Redirect { leader } => {
+                let address = self.cluster.address(leader).unwrap_or_default().to_string();
+                (format!("redirected to {leader}"), Answer::Redirect { leader, address })
+            }
+            Refusal::NoLeader => {
+                let text = "no leader is known, an election may be under way; try again in a moment";
+                ("refused: no leader is known".to_string(), Answer::error(ErrorCode::NoLeader, text))
+            }
+            Refusal::Busy => {
+                let waits = if waiting.request.is_read() {
+                    "too many reads wait already"
+                } else {
+                    "too much waits to be committed"
+                };
+                let text = format!("{waits}; nothing was done: try again later");
+                (format!("refused: {waits}"), Answer::error(ErrorCode::Busy, &text))
+            }
+            Refusal::NotRefused { node } => {
+                let why =
+                    format!("{node} is trusted with the disk that it has, or has not come back yet: start it first");
+                let is_member = node.0 <= self.cluster.size();
+                refused(ErrorCode::NotRefused, if is_member { why } else { self.cluster.no_member(node) })
+            }
+            Refusal::CannotReadmit { why } => refused(ErrorCode::CannotReadmit, why),
+            Refusal::Unknown { id } => {
+                let why = "leadership was lost before it was committed: it may still be committed, or never";
+                let outcome = format!("answered unknown: leadership was lost before {id} was committed");
+                (outcome, Answer::Unknown { id, why: why.to_string() })
+            }
+        };
+        Some(waiting.respond(answer, Some(outcome)))
+    }
+}
+
+/// A request as a line of the log names it: `append "SET 5"`, `put "a" "cat" …`, `get "a"`.
+fn named(request: &Request) -> String {
+    match request {
+        Request::Append { text, .. } => format!("append {}", shorten(text)),
+        Request::Write { write, .. } => {
+            let first = write.values.first().map_or(String::new(), |value| format!(" {}", shorten(value)));
+            let more = if write.values.len() > 1 { " …" } else { "" };
+            format!("{} {}{first}{more}", write.kind.name(), shorten(&write.key))
+        }
+        Request::Get { key, .. } => format!("get {}", shorten(key)),
+        Request::Keys { .. } => "keys".to_string(),
+        Request::Log { .. } => "log".to_string(),
+        Request::Readmit { node } => format!("readmit {node}"),
+        Request::Session => "session".to_string(),
+        Request::Status => "status".to_string(),
+        Request::Watch { .. } => "watch".to_string(),
+        Request::Fault(fault) => format!("fault {fault}"),
+        Request::Faults => "faults".to_string(),
+    }
+}

@@ -1,0 +1,89 @@
+//! The answers that a node gives from its own state: its status, a new session, a page of strings or keys.
+
+use std::iter;
+use std::time::Duration;
+
+use crate::raft::Raft;
+use crate::store::Store;
+use crate::store::pages::{KeysPage, ListPage};
+use crate::types::{ClientId, Index};
+use crate::wire::client::{Answer, ErrorCode, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request, Seen};
+
+/// The lines of an answer. They are made one by one: as one text a page would take several times its memory.
+pub type Lines = Box<dyn Iterator<Item = Answer> + Send>;
+
+/// The fields of [`NodeStatus`] that a process measures, since neither the algorithm nor the store knows them.
+#[derive(Default)]
+pub struct Metrics {
+    pub heard: Option<Duration>,
+    pub uptime: Duration,
+    pub log_bytes: u64,
+    pub syncs: u64,
+    pub sent: u64,
+    pub sent_bytes: u64,
+    pub entries: u64,
+    pub entries_per_second: u64,
+    pub queue: u64,
+}
+
+/// The answer to `status`.
+pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
+    let (hello, last, snapshot) = (raft.hello(), raft.log().last(), raft.log().base());
+    NodeStatus {
+        node: hello.node,
+        role: raft.role(),
+        term: raft.current_term(),
+        leader: raft.leader(),
+        last,
+        commit: raft.commit_index(),
+        applied: store.last_applied(),
+        leader_commit: raft.leader_commit(),
+        snapshot,
+        log_len: last.index - snapshot.index,
+        log_bytes: metrics.log_bytes,
+        snapshot_bytes: raft.snapshot().map_or(0, |meta| meta.bytes),
+        keys: store.keys_len() as u64,
+        peers: raft.connections(),
+        progress: raft.progress(),
+        heard: metrics.heard,
+        size: hello.size,
+        uptime: metrics.uptime,
+        syncs: metrics.syncs,
+        sent: metrics.sent,
+        untrusted: Some(raft.untrusted().into_iter().map(|(node, why)| (node, why.name().to_owned())).collect()),
+        entries: Some(metrics.entries),
+        entries_per_second: Some(metrics.entries_per_second),
+        sent_bytes: Some(metrics.sent_bytes),
+        queue: Some(metrics.queue),
+    }
+}
+
+/// The answer to `session`, from a node that has applied its log through `applied`. `nonce` is a random number.
+pub fn session(applied: Index, nonce: u64) -> Answer {
+    Answer::Session(ClientId { born: applied, nonce })
+}
+
+/// The answer to `log`, `get` or `keys`. `heard`: how long ago the node last heard a leader, or as leader a majority.
+pub fn page(request: &Request, store: &Store, heard: Option<Duration>) -> Lines {
+    let seen = Seen { applied: store.last_applied(), heard };
+    match request {
+        Request::Log { from, .. } => {
+            let page = store.strings_from(*from, LOG_PAGE, PAGE_BYTES);
+            let end = Answer::End { next: page.next, commit: store.last_applied() };
+            Box::new(page.strings.into_iter().map(|(id, text)| Answer::Entry { id, text }).chain([end]))
+        }
+        Request::Get { key, from, .. } => match store.get(key, *from, GET_PAGE, PAGE_BYTES) {
+            Some(ListPage { values, next, total, changed }) => {
+                let end = Answer::EndOfValues { next, total, changed, seen };
+                Box::new(values.into_iter().map(Answer::Value).chain([end]))
+            }
+            None => Box::new(iter::once(Answer::NoKey { key: key.clone(), seen })),
+        },
+        Request::Keys { from, .. } => {
+            let KeysPage { keys, next } = store.keys(from.as_deref(), KEYS_PAGE);
+            let end = Answer::EndOfKeys { next, seen };
+            Box::new(keys.into_iter().map(|(key, values)| Answer::Key { key, values }).chain([end]))
+        }
+        _ => Box::new(iter::once(Answer::error(ErrorCode::BadRequest, "not a read"))),
+    }
+}
