@@ -115,7 +115,7 @@ pub enum Fact {
     Snapshot { text: String },
     /// FAULT, in words
     Fault { text: String },
-    /// DISK: what the node found and mended on its disk, in words
+    /// DISK: what the node found and repaired on its disk, or that the disk is slow, in words
     Disk { text: String },
     /// ERROR: what is wrong, where, and the cure
     Error { text: String },

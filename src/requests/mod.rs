@@ -186,6 +186,7 @@ fn named(request: &Request) -> String {
         Request::Readmit { node } => format!("readmit {node}"),
         Request::Session => "session".to_string(),
         Request::Status => "status".to_string(),
+        Request::Disk => "disk".to_string(),
         Request::Watch { .. } => "watch".to_string(),
         Request::Fault(fault) => format!("fault {fault}"),
         Request::Faults => "faults".to_string(),

@@ -13,6 +13,7 @@
 //! session                             session 17-9f3a01c2d4e5f607
 //! log · log from=5 · log from=5 local lines like 2@1 "SET 5", then end next=6 commit=9
 //! status                              status node=node_1 role=leader term=3 …
+//! disk                                disk syncing=2.3
 //! watch · watch past · watch marks    ok watching node_1, then the lines of its log for ever
 //! fault cut 2 3 · fault pause 5s · …  ok fault · error faults-off …; see [`fault`](super::fault) for the words
 //! faults                              those in force, lines like fault cut 2 3, then end-of-faults
@@ -42,6 +43,9 @@ pub const KEYS_PAGE: usize = 1000;
 /// The most text in one page of `log` or `get`, in bytes on the wire. A longer string has a page of its own.
 pub const PAGE_BYTES: usize = 256 * 1024;
 
+/// A sync that takes longer than this means a slow disk. etcd warns at the same limit.
+pub const SLOW_SYNC: Duration = Duration::from_secs(1);
+
 /// A client's request. The leader answers a read, with all that was committed before it. With `local` the
 /// node that was asked answers, with what it knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +66,8 @@ pub enum Request {
     Log { from: Index, local: bool },
     /// The node's state.
     Status,
+    /// How long the node has been waiting for its disk.
+    Disk,
     /// The lines of the node's log as they come; with `past`, first the lines that the node still remembers; with
     /// `marks`, each with its [`Mark`](crate::event::mark::Mark).
     Watch { past: bool, marks: bool },
@@ -120,6 +126,7 @@ lines! { Request:
     "session" Session {} = [];
     "log" Log { from, local } = [FROM from LOCAL local];
     "status" Status {} = [];
+    "disk" Disk {} = [];
     "watch past marks" Watch { past: true, marks: true } = [];
     "watch past" Watch { past: true, marks: false } = [];
     "watch marks" Watch { past: false, marks: true } = [];
@@ -275,6 +282,8 @@ pub enum Answer {
     EndOfKeys { next: Option<Arc<str>>, seen: Seen },
     /// The state of the node.
     Status(Box<NodeStatus>),
+    /// How long the node's current sync has taken so far, in tenths of a second; zero if there is none.
+    Disk { syncing: Duration },
     /// Lines of the log follow; the first `past` of them are from before the request.
     Watching { node: NodeId, past: u64 },
     /// The fault is active now; for a pause or a crash: it comes now.
@@ -356,6 +365,7 @@ lines! { Answer:
     "end-of-keys next" EndOfKeys { next: Some(next), seen } = [KEY next SEEN seen];
     "end-of-keys" EndOfKeys { next: None, seen } = [SEEN seen];
     "status" Status(status) = [STATUS status];
+    "disk" Disk { syncing } = ["syncing=" syncing];
     "fault" InForce(fault) = [FAULT fault];
     "end-of-faults" EndOfFaults {} = [];
     "help" Help {} = [];

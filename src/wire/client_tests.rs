@@ -25,6 +25,7 @@ const REQUESTS: &[&str] = &[
     "keys from \"local\" local",
     "readmit node_3",
     "status",
+    "disk",
     "watch",
     "watch past",
     "watch marks",
@@ -40,6 +41,7 @@ const ANSWERS: &[&str] = &[
     "ok fault",
     "fault delay 2 500ms",
     "end-of-faults",
+    "disk syncing=2.3",
     "error faults-off this node was started without leave to be broken",
     "unknown 3@1 it may still be committed",
     "unknown 3@1",
@@ -145,12 +147,12 @@ fn a_refusal_names_the_command_or_what_is_wrong_with_it() {
     for (line, refusal) in [
         (
             "foo bar",
-            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, watch, readmit, fault, faults or hello",
+            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello",
         ),
         ("log from=x", "error bad-request log: from= expected a number up to 9007199254740991, found \"x\""),
         (
             "",
-            "error bad-request expected append, put, append-to, get, keys, session, log, status, watch, readmit, fault, faults or hello, found nothing",
+            "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello, found nothing",
         ),
     ] {
         let refused = Request::decode(line).map_err(|error| answer(&Answer::refusing(line, &error)));

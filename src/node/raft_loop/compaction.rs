@@ -91,7 +91,7 @@ impl Compaction {
     /// The snapshot is made. It replaces what it was made of, unless a leader's newer one already did.
     fn publish(&mut self, made: Made, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
         self.making = false;
-        match replica.wal.publish(made)? {
+        match replica.write(replica.status(), |wal| wal.publish(made))? {
             Published::InPlace(file) => {
                 let meta = file.meta();
                 self.replace_file(Some(file));
@@ -200,6 +200,7 @@ impl Compaction {
 }
 
 /// The log goes on in a new file. Returns the state so far, ready to become a snapshot: a copy, which shares all texts.
-fn seal(Replica { raft, wal, store, .. }: &mut Replica) -> Result<Sealed, DiskError> {
-    wal.seal(&raft.opening(store.last_applied()), store.clone())
+fn seal(replica: &mut Replica) -> Result<Sealed, DiskError> {
+    let (opening, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
+    replica.write(replica.status(), |wal| wal.seal(&opening, store))
 }

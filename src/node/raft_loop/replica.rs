@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::disk::{LogEnd, Wal};
 use crate::event::{Event, Fact};
 use crate::node::shared::Shared;
+use crate::node::slow_disk::SlowSyncWarning;
 use crate::raft::Raft;
 use crate::raft::ready::{Input, Ready};
 use crate::requests::questions::{self, Metrics};
@@ -25,6 +26,7 @@ pub struct Replica {
     /// Term and role when everything was last on disk.
     on_disk: (Term, Role),
     meter: Meter,
+    slow_sync: SlowSyncWarning,
     /// The disk has the note that everything through here is committed.
     noted: Index,
 }
@@ -64,7 +66,8 @@ impl Replica {
         let (stepped_at, on_disk) = (node.clock.now(), (raft.current_term(), raft.role()));
         let meter = Meter { since: stepped_at, entries: 0, queue: 0, before: (0, 0) };
         let noted = raft.known_committed();
-        Replica { node, raft, wal, store, stepped_at, heard_at: None, on_disk, meter, noted }
+        let slow_sync = SlowSyncWarning::default();
+        Replica { node, raft, wal, store, stepped_at, heard_at: None, on_disk, meter, slow_sync, noted }
     }
 
     pub fn turn(&mut self, items: usize) {
@@ -78,6 +81,22 @@ impl Replica {
             self.heard_at = Some(self.stepped_at.saturating_sub(heard));
         }
         ready
+    }
+
+    /// Runs `write`, which waits for the disk. If that takes long, clients get `status` as the node's status.
+    pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
+        self.node.sync.begin(self.node.clock.now(), status);
+        let written = write(&mut self.wal);
+        let now = self.node.clock.now();
+        self.slow_sync.sync_ended(now, self.node.sync.end(now));
+        written
+    }
+
+    /// Logs that a sync was slow. Call it between two steps: the lines of a step may have an older term.
+    pub fn warn_of_slow_sync(&mut self) {
+        if let Some(text) = self.slow_sync.take(self.node.clock.now()) {
+            self.report(Fact::Disk { text });
+        }
     }
 
     /// All records of the last step are on disk.
