@@ -4,11 +4,13 @@ use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
 use std::time::{Duration, Instant};
 
+use raft_lab::session::change::Change;
+use raft_lab::session::changes::WINDOW;
 use raft_lab::text::utf16::in_utf8;
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
-use crate::reach::session::{Change, Resume, WINDOW, Writer, summary};
 use crate::reach::thread::start_thread;
+use crate::reach::writer::{Resume, Writer, summary};
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
 

@@ -4,12 +4,14 @@ use std::io::{self, IsTerminal};
 use std::thread;
 use std::time::Duration;
 
+use raft_lab::session::change::Change;
+use raft_lab::session::endpoints::Whom;
 use raft_lab::text::quote;
 
 use crate::commands::append::cut_off;
 use crate::commands::log;
-use crate::reach::leader::{ClusterConnection, Whom};
-use crate::reach::session::{Change, Writer};
+use crate::reach::leader::ClusterConnection;
+use crate::reach::writer::Writer;
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print_line};
 
@@ -68,10 +70,6 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 fn wait_for_leader(options: &Options) -> Result<(), Failure> {
     let places: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
     print_line(format_args!("Waiting for a leader among {} …", places.join(", ")))?;
-    let mut leader = ClusterConnection::new(options, Whom::Leader);
-    loop {
-        if let Some(status) = leader.leader_status()? {
-            return print_line(format_args!("{} is the leader of term {}.", status.node, status.term));
-        }
-    }
+    let status = ClusterConnection::new(options, Whom::Leader).leader_status()?;
+    print_line(format_args!("{} is the leader of term {}.", status.node, status.term))
 }

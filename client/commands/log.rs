@@ -7,7 +7,6 @@ use raft_lab::types::{Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
 use crate::reach::pages::{Page, Pages, own_copy_help};
-use crate::reach::status::in_words;
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::Failure;
 
@@ -71,5 +70,9 @@ pub fn print_from(
 /// The line of the first entry with this string, if it is on the first page.
 pub fn find(options: &Options, text: &str) -> Result<Option<String>, Failure> {
     let page = Pages::new(options, &Arguments::default())?.next(&Request::Log { from: 1, local: false })?;
-    Ok(page.items.iter().find(|item| matches!(item, Answer::Entry { text: one, .. } if **one == *text)).map(in_words))
+    Ok(page
+        .items
+        .iter()
+        .find(|item| matches!(item, Answer::Entry { text: one, .. } if **one == *text))
+        .map(Answer::to_string))
 }

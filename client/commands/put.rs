@@ -1,9 +1,10 @@
 //! `client put`: the list of a key, exactly once.
 
+use raft_lab::session::change::Change;
 use raft_lab::types::WriteKind;
 
 use crate::commands::append::make;
-use crate::reach::session::{Change, Writer};
+use crate::reach::writer::Writer;
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::Failure;
 

@@ -3,11 +3,14 @@
 use std::thread;
 use std::time::Duration;
 
+use raft_lab::session::endpoints::Whom;
+use raft_lab::session::exchange::Exchange;
+use raft_lab::session::question::Question;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use crate::reach::faults::member;
-use crate::reach::leader::{ClusterConnection, Whom};
+use crate::reach::leader::ClusterConnection;
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print_line, report};
 
@@ -46,25 +49,20 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             continue;
         }
         match request.ask()? {
-            Some(Answer::Appended(id)) => {
+            Answer::Appended(id) => {
                 return print_line(format_args!("ok {id} {node} is trusted again, with its new disk"));
             }
-            Some(Answer::Error { code: ErrorCode::NotRefused, .. }) if request.may_be_done => {
+            // The only other answer is `not-refused`.
+            _ if request.may_be_done => {
                 return print_line(format_args!("ok {node} is trusted again, with its new disk, or was before"));
             }
-            Some(Answer::Error { code: ErrorCode::NotRefused, .. }) => match request.connected {
+            _ => match request.connected {
                 Connected::Yes => {
                     return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
                 }
                 // Perhaps the node is not connected yet, and the leader does not know its disk.
                 _ => request.look()?,
             },
-            Some(answer) => {
-                let unconfirmed = matches!(answer, Answer::Error { code: ErrorCode::Unconfirmed, .. });
-                request.may_be_done |= unconfirmed || matches!(answer, Answer::Unknown { .. });
-                request.leader.turned_away(&answer)?;
-            }
-            None => {}
         }
     }
 }
@@ -87,25 +85,20 @@ enum Connected {
 }
 
 impl ReadmitRequest {
-    /// Sends the request to the leader. `None`: this attempt brought no answer.
-    fn ask(&mut self) -> Result<Option<Answer>, Failure> {
-        let mut sent = false;
-        let answer = self.leader.attempt(|connection, limit| {
-            sent = true;
-            connection.ask(&Request::Readmit { node: self.node }, limit)
+    /// Sends the request to the leader, which answers `ok` or `not-refused`.
+    fn ask(&mut self) -> Result<Answer, Failure> {
+        let mut question = Question::new(Request::Readmit { node: self.node }, |answer| {
+            matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })
         });
-        let answer = answer.map_err(|failure| self.gave_up(failure))?;
-        self.may_be_done |= sent && answer.is_none();
-        Ok(answer)
+        let answer = self.leader.run(&mut question);
+        self.may_be_done |= question.may_be_committed();
+        Ok(answer.map_err(|failure| self.gave_up(failure))?.end)
     }
 
     /// Asks the leader whether the node is connected to it, and pauses.
     fn look(&mut self) -> Result<(), Failure> {
         let node = self.node;
-        let Some(status) = self.leader.leader_status().map_err(|failure| self.gave_up(failure))? else {
-            self.connected = Connected::Unknown;
-            return Ok(());
-        };
+        let status = self.leader.leader_status().map_err(|failure| self.gave_up(failure))?;
         let connected = match status.node == node || status.peers.contains(&(node, true)) {
             true => Connected::Yes,
             false => Connected::NotTo(status.node),
@@ -122,7 +115,7 @@ impl ReadmitRequest {
         let Failure::NotDone(why) = failure else { return failure };
         let node = self.node;
         Failure::NotDone(match self.connected {
-            Connected::NotTo(leader) => format!(
+            Connected::NotTo(leader) if self.leader.route.status().is_some() => format!(
                 "{node} is not readmitted: it is not connected to {leader}, the leader, so the leader does not know its disk. \
                  Cure: {}; and ask again",
                 self.leader.options.runner().start(&[node])

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{Fault, Way};
 
-use crate::reach::connection::{ATTEMPT, Connection, NoAnswer};
+use crate::reach::connection::{ATTEMPT, Connection};
 use crate::reach::status::find;
 use crate::reach::thread::start_thread;
 use crate::terminal::options::{Options, whole_number};
@@ -82,7 +83,8 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
 fn send(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
     let limit = ATTEMPT.min(options.timeout);
     let mut connection = Connection::open(&find(&options.cluster, node, limit)?.0, limit)?;
-    faults.into_iter().try_for_each(|fault| match connection.ask(&Request::Fault(fault), limit)? {
+    // The node runs, but it takes a fault only after its sync.
+    faults.into_iter().try_for_each(|fault| match connection.ask(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),
         Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
         _ => Err("it answered something else".into()),

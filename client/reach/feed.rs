@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
 use raft_lab::event::paint;
+use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
-use crate::reach::connection::{ATTEMPT, Connection, NoAnswer, Why};
-use crate::reach::status::in_words;
+use crate::reach::connection::{ATTEMPT, Connection};
 use crate::reach::thread::start_thread;
 use crate::terminal::output::Failure;
 
@@ -121,7 +121,7 @@ impl Watched {
                 (self.node, self.answered) = (node, node);
                 past
             }
-            other => return Err(Over::Lost(in_words(&other).into())),
+            other => return Err(Over::Lost(other.to_string().into())),
         };
         let mut lines = Vec::new();
         for _ in 0..past {
@@ -171,7 +171,7 @@ impl Watched {
         if line.event.is_none()
             && let Ok(refusal @ Answer::Error { .. }) = Answer::decode(&text)
         {
-            return Err(Over::Lost(in_words(&refusal).into()));
+            return Err(Over::Lost(refusal.to_string().into()));
         }
         news.send(FeedItem::Line(self.node, line)).map_err(|_| Over::Unread)?;
         (self.last, self.heard) = (text, Instant::now());

@@ -2,11 +2,12 @@
 
 use std::sync::Mutex;
 
+use raft_lab::session::change::Change;
+use raft_lab::session::endpoints::Whom;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::EntryId;
 
-use crate::reach::leader::Whom;
-use crate::reach::session::{Change, Writer};
+use crate::reach::writer::Writer;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::common::played::*;
 
 #[test]
-fn a_redirect_is_followed_to_the_place_that_the_list_has_for_the_leader() {
+fn the_leader_is_asked_at_the_place_that_the_list_has_for_it() {
     let leader = leader();
     let follower = Played::with(&exchanged(STATUS_2), |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
@@ -21,6 +21,7 @@ fn a_redirect_is_followed_to_the_place_that_the_list_has_for_the_leader() {
     done(&output, "ok 2@1 \"SET 5\"\nok 3@1 \"say \\\"x\\\"\"\n");
     let asked = [r#"append 4-00000000000000aa 1 "SET 5""#, r#"append 4-00000000000000aa 2 "say \"x\"""#];
     assert_eq!(leader.appends(), asked);
+    assert!(follower.heard().iter().all(|line| line == "status"), "{:?}", follower.heard());
 }
 
 #[test]
@@ -99,18 +100,20 @@ fn a_session_that_expires_between_two_lines_is_replaced_too() {
 
 #[test]
 fn a_session_that_was_born_at_a_node_that_lags_is_replaced_too() {
-    let lagging = Played::with(&exchanged(STATUS_2), |line| match line {
-        "session" => say("session 0-00000000000000aa"),
-        _ => say("redirect node_2 node_2.invalid:1234"),
-    });
     let leader = Played::new(|line| match line {
         "session" => Reply::Say(SESSION.to_string()),
         "status" => say(&exchanged(STATUS_1)),
         line if line.contains(" 0-") => say("error session-expired it is not known"),
         _ => say("ok 9@2"),
     });
+    let redirect = format!("redirect node_2 {}", leader.address);
+    let lagging = Played::with(&exchanged(STATUS_2), move |line| match line {
+        "session" => say("session 0-00000000000000aa"),
+        _ => say(&redirect),
+    });
     // The redirect did not take the string, so nothing can be there twice.
-    done(&client(&[&lagging.address, &leader.address], &["append", "x"]), "ok 9@2 \"x\"\n");
+    done(&client(&[&lagging.address], &["append", "x"]), "ok 9@2 \"x\"\n");
+    assert_eq!(lagging.appends().len(), 1);
 }
 
 #[test]

@@ -5,11 +5,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::http::xml_rpc::Value;
+use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::{Fault, Way};
 
-use crate::reach::connection::NoAnswer;
 use crate::reach::faults::FaultResults;
 use crate::server::nodes::{Nodes, SEND_TIMEOUT};
 use crate::server::pool::WriterPool;

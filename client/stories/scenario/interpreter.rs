@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::event::{Event, Fact};
 use raft_lab::play::{Claim, Direction, Entries, Finding, Instruction, Line, Members};
+use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::text::quote;
 use raft_lab::types::{Command, EntryId, NodeId, Role, Term};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
@@ -16,10 +17,9 @@ use raft_lab::wire::fault::{Fault, Held};
 
 use super::script::Script;
 use super::stage::{ASK, CLIENT, LOOK, LineIndex, Played, Stage, Stop};
-use crate::reach::connection::{Connection, NoAnswer};
+use crate::reach::connection::Connection;
 use crate::reach::feed::{FeedItem, WatchedLine};
 use crate::reach::pages::Page;
-use crate::reach::status::in_words;
 use crate::reach::thread::start_thread;
 use crate::terminal::output::Failure;
 
@@ -483,6 +483,6 @@ fn heard(page: Result<Page, NoAnswer>) -> String {
         Answer::End { .. } | Answer::EndOfValues { .. } if page.items.is_empty() => "nothing".to_string(),
         Answer::End { .. } => page.lines().join(", "),
         Answer::EndOfValues { .. } => page.strings().map(|text| quote(text)).collect::<Vec<_>>().join(", "),
-        other => in_words(other),
+        other => other.to_string(),
     }
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 use crate::disk::{LogEnd, Wal};
 use crate::event::{Event, Fact};
 use crate::node::shared::Shared;
-use crate::node::slow_disk::SlowSyncWarning;
 use crate::raft::Raft;
 use crate::raft::ready::{Input, Ready};
 use crate::requests::questions::{self, Metrics};
+use crate::requests::slow_disk::SlowSyncWarning;
 use crate::store::Store;
+use crate::text::unpoisoned;
 use crate::types::{Index, Role, Term};
 use crate::wire::client::NodeStatus;
 
@@ -85,10 +86,10 @@ impl Replica {
 
     /// Runs `write`, which waits for the disk. If that takes long, clients get `status` as the node's status.
     pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
-        self.node.sync.begin(self.node.clock.now(), status);
+        unpoisoned(self.node.sync.lock()).begin(self.node.clock.now(), status);
         let written = write(&mut self.wal);
         let now = self.node.clock.now();
-        self.slow_sync.sync_ended(now, self.node.sync.end(now));
+        self.slow_sync.sync_ended(now, unpoisoned(self.node.sync.lock()).end(now));
         written
     }
 

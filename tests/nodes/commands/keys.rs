@@ -160,7 +160,7 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     let whose =
         "-- node_2's own copy (follower of node_1, term 3): applied through 5, has heard no leader since it started\n";
     assert_eq!(text(&output.stderr), whose);
-    assert_eq!(other.heard(), [""; 0], "one copy is one node's");
+    assert!(other.heard().iter().all(|line| line == "status"), "one copy is one node's");
     let output = client(&places, &["get", "a", "--node=1"]);
     done(&output, "\"old\"\n\"too\"\n");
     let whose = "-- node_1's own copy (leader, term 3): applied through 7, heard a majority just now\n";

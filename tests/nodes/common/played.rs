@@ -21,7 +21,8 @@ pub fn say(text: &str) -> Reply {
     Reply::Say(format!("{text}\n"))
 }
 
-/// A played node: it notes every line that arrives, and the script answers it.
+/// A played node: it notes every line that arrives, and the script answers it. Only `disk` is always answered
+/// the same, since the time decides whether the client asks it.
 pub struct Played {
     pub address: String,
     heard: Arc<Mutex<Vec<String>>>,
@@ -60,8 +61,13 @@ impl Played {
 
 fn answer(stream: &TcpStream, noted: &Mutex<Vec<String>>, script: &mut dyn FnMut(&str) -> Reply) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
-        noted.lock().unwrap().push(line.clone());
-        match script(&line) {
+        let reply = if line == "disk" {
+            say("disk syncing=0.0")
+        } else {
+            noted.lock().unwrap().push(line.clone());
+            script(&line)
+        };
+        match reply {
             Reply::Say(text) => {
                 let mut stream = stream;
                 if stream.write_all(text.as_bytes()).is_err() {

@@ -3,40 +3,41 @@
 //! Before each sync the loop publishes its status. If the sync takes long, the connections' threads answer from that
 //! copy. So a client can tell a slow node from a frozen one.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::text::unpoisoned;
 use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
+/// If a sync takes longer than this, `status`, `session` and `faults` no longer wait for the raft loop.
+pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
 /// The shortest time between two DISK lines about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The sync that the raft loop waits for, if there is one: when it began, and the node's status before it.
 #[derive(Default)]
-pub struct CurrentSync(Mutex<Option<(Duration, NodeStatus)>>);
+pub struct CurrentSync(Option<(Duration, NodeStatus)>);
 
 impl CurrentSync {
     /// `status` must say only what is on disk already.
-    pub fn begin(&self, now: Duration, status: NodeStatus) {
-        *unpoisoned(self.0.lock()) = Some((now, status));
+    pub fn begin(&mut self, now: Duration, status: NodeStatus) {
+        self.0 = Some((now, status));
     }
 
     /// Returns how long it took.
-    pub fn end(&self, now: Duration) -> Duration {
-        unpoisoned(self.0.lock()).take().map_or(Duration::ZERO, |(began, _)| now.saturating_sub(began))
+    pub fn end(&mut self, now: Duration) -> Duration {
+        let took = self.elapsed(now);
+        self.0 = None;
+        took
     }
 
     /// How long it has taken so far; zero if there is none.
     pub fn elapsed(&self, now: Duration) -> Duration {
-        unpoisoned(self.0.lock()).as_ref().map_or(Duration::ZERO, |(began, _)| now.saturating_sub(*began))
+        self.0.as_ref().map_or(Duration::ZERO, |(began, _)| now.saturating_sub(*began))
     }
 
-    /// The node's status, if the sync has taken at least this long.
-    pub fn status_after(&self, least: Duration, now: Duration) -> Option<NodeStatus> {
-        let current = unpoisoned(self.0.lock());
-        let (began, status) = current.as_ref().filter(|(began, _)| *began + least <= now)?;
-        let elapsed = now - *began;
+    /// The node's status, if the sync has taken [`SYNC_PATIENCE`] already.
+    pub fn status(&self, now: Duration) -> Option<NodeStatus> {
+        let elapsed = self.elapsed(now);
+        let (_, status) = self.0.as_ref().filter(|_| elapsed >= SYNC_PATIENCE)?;
         // A node alone is its own majority at any time.
         let heard = status.heard.map(|heard| if status.size > 1 { heard + elapsed } else { heard });
         Some(NodeStatus { heard, uptime: status.uptime + elapsed, ..status.clone() })

@@ -1,0 +1,187 @@
+//! The rules of [`Route`], one at a time. `tests/simulation/slow.rs` runs them against whole clusters.
+
+use std::time::Duration;
+
+use super::endpoints::{Probe, Probed, Whom};
+use super::no_answer::Why;
+use super::question::Question;
+use super::route::{PROBE_TIMEOUT, Route, Step};
+use crate::settings::cluster::Cluster;
+use crate::types::{NodeId, Term};
+use crate::wire::client::{Answer, NodeStatus, Request};
+
+const TICK: Duration = Duration::from_millis(10);
+
+/// What a probe finds at the address `a:1`, `a:2`, …
+#[derive(Clone)]
+enum Node {
+    Up { status: Box<NodeStatus>, syncing: Duration },
+    Frozen,
+    Down,
+}
+
+fn node(node: u64, leader: u64, term: Term) -> Node {
+    let role = if node == leader { "leader" } else { "follower" };
+    let line = format!(
+        "status node=node_{node} role={role} term={term} leader=node_{leader} last=7@1 commit=7 applied=7 \
+         leader-commit=7 snapshot=0@0 log-len=7 log-bytes=0 snapshot-bytes=0 keys=1 peers=none progress=none \
+         heard=0.250 size=3 uptime=1.0 syncs=0 sent=0"
+    );
+    let Ok(Answer::Status(status)) = Answer::decode(&line) else { panic!("{line}") };
+    Node::Up { status, syncing: Duration::ZERO }
+}
+
+fn slow(node: Node) -> Node {
+    let Node::Up { status, .. } = node else { return node };
+    Node::Up { status, syncing: Duration::from_secs(2) }
+}
+
+/// A client with one request, and nodes that answer only probes. A connection is its address.
+struct Client {
+    route: Route<String>,
+    question: Question,
+    nodes: Vec<Node>,
+    now: Duration,
+    /// Probes of frozen nodes, and when each began.
+    stuck: Vec<(Duration, Probe)>,
+}
+
+impl Client {
+    fn new(list: &str, whom: Whom, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
+        let route = Route::new(&Cluster::parse(list).unwrap(), whom, Duration::from_secs(30), Duration::ZERO);
+        Client { route, question: Question::page(request), nodes: nodes.into(), now: Duration::ZERO, stuck: Vec::new() }
+    }
+
+    fn writing(nodes: [Node; 3]) -> Client {
+        Client::new("a:1,a:2,a:3", Whom::Leader, Request::Append { session: None, text: "x".into() }, nodes)
+    }
+
+    /// Runs until it sends the request or gives up. Returns where it sends, and after how many milliseconds.
+    fn sends(&mut self) -> (Option<String>, u128) {
+        let began = self.now;
+        loop {
+            let timed_out: Vec<_> =
+                self.stuck.extract_if(.., |(since, _)| *since + PROBE_TIMEOUT <= self.now).collect();
+            timed_out.iter().for_each(|(_, probe)| self.route.probed(self.now, probe, Err(Why::Silent.into())));
+            let waited = (self.now - began).as_millis();
+            match self.route.next(self.now, &mut self.question) {
+                Step::Probe(probe) => self.probe(probe),
+                Step::Exchange { connection, requests, .. } if !requests.is_empty() => {
+                    return (Some(connection.clone()), waited);
+                }
+                Step::Exchange { .. } | Step::Wait(_) => self.now += TICK,
+                Step::GiveUp => return (None, waited),
+            }
+        }
+    }
+
+    fn probe(&mut self, probe: Probe) {
+        let result = match self.nodes[probe.address[2..].parse::<usize>().unwrap() - 1].clone() {
+            Node::Up { status, syncing } => {
+                let syncing = probe.asks_disk.then_some(syncing);
+                Ok(Probed { connection: probe.address.clone(), status: *status, syncing })
+            }
+            Node::Frozen => return self.stuck.push((self.now, probe)),
+            Node::Down => Err(Why::Refused.into()),
+        };
+        self.route.probed(self.now, &probe, result);
+    }
+
+    fn hears(&mut self, line: &str) -> Result<(), String> {
+        self.route.received(self.now, Answer::decode(line).unwrap(), &mut self.question).map(drop)
+    }
+}
+
+fn to(address: &str, after: u128) -> (Option<String>, u128) {
+    (Some(address.to_string()), after)
+}
+
+fn log(local: bool) -> Request {
+    Request::Log { from: 1, local }
+}
+
+#[test]
+fn neither_a_frozen_node_nor_a_deposed_leader_delays_the_request() {
+    assert_eq!(Client::writing([Node::Frozen, node(2, 3, 2), node(3, 3, 2)]).sends(), to("a:3", 0));
+    assert_eq!(Client::writing([node(1, 1, 1), node(2, 3, 2), node(3, 3, 2)]).sends(), to("a:3", 0));
+    assert_eq!(Client::writing([Node::Frozen, Node::Frozen, node(3, 3, 2)]).sends(), to("a:3", 300));
+}
+
+#[test]
+fn a_slow_or_frozen_leader_gets_the_request_once() {
+    for later in [slow(node(1, 1, 1)), Node::Frozen] {
+        let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+        assert_eq!(client.sends(), to("a:1", 0));
+        client.nodes[0] = later;
+        assert_eq!(client.sends(), (None, 30_000));
+    }
+}
+
+#[test]
+fn the_leader_of_a_newer_term_gets_the_request_at_the_first_probe() {
+    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.sends();
+    client.nodes = vec![Node::Frozen, node(2, 2, 2), node(3, 2, 2)];
+    assert_eq!(client.sends(), to("a:2", 500));
+}
+
+#[test]
+fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
+    let nodes = [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)];
+    for (mut client, after) in
+        [(Client::writing(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 10_000)]
+    {
+        client.sends();
+        assert_eq!(client.sends(), to("a:1", after));
+    }
+}
+
+#[test]
+fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
+    let mut short = Client::new("a:2", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1)]);
+    assert_eq!(short.sends(), to("a:2", 0));
+    assert_eq!(short.hears("redirect node_1 b:1"), Ok(()));
+    assert_eq!(short.sends(), to("b:1", 0));
+
+    let mut short = Client::new("a:2", Whom::Leader, log(false), [Node::Down, node(2, 1, 1)]);
+    short.sends();
+    assert_eq!(short.hears("redirect node_1 b:1"), Ok(()));
+    assert_eq!(short.sends(), (None, 30_000), "each request would be a line in the follower's log");
+
+    assert_eq!(Client::writing([Node::Down, node(2, 1, 1), node(3, 1, 1)]).sends(), (None, 30_000));
+}
+
+#[test]
+fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
+    let nodes = [node(3, 1, 1), node(1, 1, 1), Node::Down];
+    let mut client = Client::new("a:1,a:2,a:3", Whom::OneAsLeader(NodeId(3)), log(false), nodes.clone());
+    assert_eq!(client.sends(), to("a:1", 0));
+    assert!(client.hears("redirect node_1 a:2").is_err());
+
+    let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), log(true), nodes);
+    client.route.retries = false;
+    assert_eq!(client.sends(), (None, 0));
+    assert_eq!(client.route.endpoints().of(NodeId(2))[0].address, "a:3");
+}
+
+#[test]
+fn a_stale_read_waits_for_a_slow_node_and_leaves_a_frozen_one() {
+    let client = || Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), node(3, 3, 1)]);
+    for (later, expected) in [(slow(node(2, 3, 1)), (None, 30_000)), (Node::Frozen, to("a:3", 3500))] {
+        let mut client = client();
+        assert_eq!(client.sends(), to("a:2", 0));
+        client.nodes[1] = later;
+        assert_eq!(client.sends(), expected);
+    }
+}
+
+#[test]
+fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
+    for (others, blamed) in [([node(2, 1, 1), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)] {
+        let [two, three] = others;
+        let mut client = Client::writing([slow(node(1, 1, 1)), two, three]);
+        client.sends();
+        client.sends();
+        assert_eq!(client.route.endpoints().slow_disk(), blamed);
+    }
+}
