@@ -104,6 +104,12 @@ mutants! {
     /// Driver: the session of an append is dropped, so a retry after a failover appends twice.
     SessionDropped {}
 
+    /// Driver: the client leaves a leader that is silent for 3 s, and sends its changes again, as commit 6585a24 does.
+    ResendsAfterSilence {}
+
+    /// Driver: the client does not probe the cluster while it waits for an answer, so it stays with a frozen leader.
+    NoProbesWhileWaiting {}
+
     /// State: a candidate's new round keeps the votes of the round before (raft-rs #83).
     OldVotesKept {}
 

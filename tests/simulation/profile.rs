@@ -3,6 +3,8 @@
 //! Swarm testing: a seed switches on a random subset of the faults, each with its own intensity. A run with every fault
 //! all the time explores less than many runs with a few.
 
+use std::time::Duration;
+
 use crate::policy::Window;
 use crate::settings::cluster::Cluster;
 use crate::text::random::Random;
@@ -18,12 +20,26 @@ pub const MS: Micros = 1000;
 pub const ELECTION_TIMEOUT: (Micros, Micros) = (60 * MS, 100 * MS);
 pub const HEARTBEAT_INTERVAL: Micros = 20 * MS;
 
-/// Makes the faults, and the list of them.
+/// A time of the simulation as a time of the lab, for the code whose time-outs are constants.
+pub fn in_lab(time: Micros) -> Duration {
+    Duration::from_micros(time * 100)
+}
+
+/// The reverse, rounded up.
+pub fn in_world(time: Duration) -> Micros {
+    (time.as_micros() as Micros).div_ceil(100)
+}
+
+/// Makes the faults, and the list of those that any seed may draw.
 macro_rules! faults {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// A fault that the scheduler causes from time to time.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Fault { $($(#[$doc])* $name,)* }
+        pub enum Fault {
+            $($(#[$doc])* $name,)*
+            /// The connection of one of `callers` stops working, and neither end is told.
+            BreakConnection,
+        }
 
         const FAULTS: [Fault; [$(Fault::$name),*].len()] = [$(Fault::$name),*];
     };
@@ -123,6 +139,10 @@ pub struct Profile {
     pub think: Micros,
     /// How often a client reads when it wakes.
     pub reads: u64,
+    /// How long a line takes between a node and one of `callers`.
+    pub caller_delay: (Micros, Micros),
+    /// Nodes and the links between them may be slow, but they never fail.
+    pub is_reliable: bool,
 }
 
 impl Profile {
@@ -163,6 +183,8 @@ impl Profile {
             patience: pick(random, &[10 * MS, 40 * MS, 150 * MS]),
             think: pick(random, &[3 * MS, 10 * MS, 30 * MS, 100 * MS]),
             reads: pick(random, &[100, 300, 900, 900]),
+            caller_delay: (0, 0),
+            is_reliable: false,
         };
         match random.below(16) {
             0 | 1 => profile.with_old_messages(),
