@@ -338,7 +338,7 @@ fn overview(commands: &[&Command]) -> String {
     let rows = commands.iter().map(|command| (command.usage, command.summary)).chain([node]);
     let lines: String = rows.map(|(usage, summary)| format!("  {usage:<width$}  {summary}\n")).collect();
     format!(
-        "The client of raft-lab: it finds the leader by itself, follows redirects, survives an election in the\n\
+        "The client of raft-lab: it finds the leader by itself, waits for a slow one, survives an election in the\n\
          middle, and never makes a change twice however often it has to retry.\n\n\
          usage: client [--cluster LIST] [--timeout SECONDS] COMMAND …\n\n\
          commands (client COMMAND --help says more)\n{lines}\n\
@@ -360,8 +360,7 @@ fn overview(commands: &[&Command]) -> String {
 const GLOBAL_HELP: &str =
     "  --cluster LIST      where the nodes are: host:port,host:port,… in the order of their numbers,
                       or 1=host:port,2=host:port,…
-  --timeout SECONDS   how long to go on without success; default 30. One attempt takes at most 3 s, since
-                      a node that is cut off may never answer
+  --timeout SECONDS   how long to go on without success; default 30
   --help              this, or the help of a command
   --version           the version, and the format of the data that its nodes write
 ";
