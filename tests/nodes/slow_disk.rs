@@ -128,6 +128,7 @@ fn a_node_in_a_long_sync_is_not_called_down_and_the_client_names_its_disk() {
     let status = slow.client(&["status", "--json"]);
     let count = |part| text(&status.stdout).matches(part).count();
     assert_eq!((count("\"up\":true"), count("\"faults\":[]")), (3, 3), "{status:?}");
+    assert_eq!(text(&slow.client(&["status"]).stdout).matches(": slow disk: a sync began ").count(), 3);
     assert!(slow.lab.ask(slow.leader, "session").unwrap()[0].starts_with("session "));
 }
 
