@@ -115,7 +115,7 @@ impl ReadmitRequest {
         let Failure::NotDone(why) = failure else { return failure };
         let node = self.node;
         Failure::NotDone(match self.connected {
-            Connected::NotTo(leader) if self.leader.route.status().is_some() => format!(
+            Connected::NotTo(leader) if self.leader.is_answering() => format!(
                 "{node} is not readmitted: it is not connected to {leader}, the leader, so the leader does not know its disk. \
                  Cure: {}; and ask again",
                 self.leader.options.runner().start(&[node])

@@ -12,7 +12,7 @@ const NOWHERE: &str = "it is at none of the addresses in --cluster";
 
 /// What the client waits for.
 pub fn waiting<C>(route: &Route<C>) -> String {
-    match (route.whom, route.endpoints().slow_disk()) {
+    match (route.whom, route.slow_disk()) {
         (_, Some(node)) => format!("the disk of {node} is slow"),
         (Whom::Anybody | Whom::One(_), _) => "no answer yet".to_string(),
         _ if is_unconfirmed(route) => "the leader has not confirmed it yet".to_string(),
@@ -48,7 +48,7 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         ),
     };
     let problems: Vec<_> = relevant(route).into_iter().map(|endpoint| (endpoint, problem(route, endpoint))).collect();
-    let slow = route.endpoints().slow_disk().map(|node| {
+    let slow = route.slow_disk().map(|node| {
         format!("Cure: the disk of {node} is slow: allow more time with --timeout, or move its data to a faster disk")
     });
     let crowded = problems.iter().find_map(|(_, problem)| problem.why.cure());
@@ -89,14 +89,17 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     let problem = match &endpoint.problem {
         _ if is_connected && as_leader => Why::Unconfirmed.into(),
         Some(problem) if !is_connected => problem.clone(),
+        None if let Some(status) = endpoint.status().filter(|_| !is_connected) => {
+            format!("is {} in term {}", status.role, status.term).into()
+        }
         _ => NoAnswer::from(Why::Silent),
     };
-    let Some(slow_disk) = route.endpoints().slow_disk() else { return problem };
+    let Some(slow_disk) = route.slow_disk() else { return problem };
     let words = if problem.why == Why::Unconfirmed { "leads, but has not confirmed it" } else { &problem.words };
-    let words = match endpoint.slow_sync {
-        Some(sync) => format!("{words}; slow disk: a sync took at least {:.1} s", sync.as_secs_f64()),
-        None if problem.why == Why::Unconfirmed => format!("{words}; it may wait for the disk of {slow_disk}"),
-        None => words.to_string(),
+    let words = match endpoint.longest_sync.as_secs_f64() {
+        sync if route.is_slow(endpoint) => format!("{words}; slow disk: a sync took at least {sync:.1} s"),
+        _ if problem.why == Why::Unconfirmed => format!("{words}; it may wait for the disk of {slow_disk}"),
+        _ => words.to_string(),
     };
     NoAnswer { words, ..problem }
 }

@@ -17,7 +17,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub struct CurrentSync(Option<(Duration, NodeStatus)>);
 
 impl CurrentSync {
-    /// `status` must say only what is on disk already.
+    /// Clients may get `status` before the sync ends. So it must be from before the step, when all was on disk.
     pub fn begin(&mut self, now: Duration, status: NodeStatus) {
         self.0 = Some((now, status));
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::no_answer::{NoAnswer, Why};
 use crate::settings::cluster::Cluster;
 use crate::types::{MAX_CLUSTER_SIZE, NodeId, Term};
-use crate::wire::client::{NodeStatus, SLOW_SYNC};
+use crate::wire::client::NodeStatus;
 
 /// Which nodes may answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +47,10 @@ pub struct Endpoint<C> {
     pub node: Option<NodeId>,
     /// Why it has not served the present request.
     pub problem: Option<NoAnswer>,
-    /// The longest slow sync that the node has reported during the present request.
-    pub slow_sync: Option<Duration>,
+    /// The longest sync that the node has reported during the present request.
+    pub longest_sync: Duration,
+    /// The client has left it for another node that can serve the same request.
+    pub(super) was_slow: bool,
     /// The node may still say that it leads this term, but the client has heard of a later leader.
     pub(super) deposed_in: Option<Term>,
     latest: Latest<C>,
@@ -68,16 +70,26 @@ enum Latest<C> {
 
 impl<C> Endpoint<C> {
     fn new(address: &str) -> Endpoint<C> {
-        let (address, latest) = (address.to_string(), Latest::Unknown);
-        let (node, problem, slow_sync, probe, probed_at) = (None, None, None, None, None);
-        Endpoint { address, node, problem, slow_sync, deposed_in: None, latest, probe, probed_at, knows_disk: true }
+        Endpoint {
+            address: address.to_string(),
+            node: None,
+            problem: None,
+            longest_sync: Duration::ZERO,
+            was_slow: false,
+            deposed_in: None,
+            latest: Latest::Unknown,
+            probe: None,
+            probed_at: None,
+            knows_disk: true,
+        }
     }
 
     pub(super) fn probed(&self) -> Option<&Probed<C>> {
         if let Latest::Answered(probed) = &self.latest { Some(probed) } else { None }
     }
 
-    fn status(&self) -> Option<&NodeStatus> {
+    /// The result of its latest probe.
+    pub fn status(&self) -> Option<&NodeStatus> {
         self.probed().map(|probed| &probed.status)
     }
 
@@ -135,7 +147,7 @@ impl<C> Endpoints<C> {
                     None => endpoint.problem = Some(format!("knows no leader, is {role} in term {term}").into()),
                 }
                 endpoint.knows_disk &= !probe.asks_disk || probed.syncing.is_some();
-                endpoint.slow_sync = endpoint.slow_sync.max(probed.syncing.filter(|syncing| *syncing > SLOW_SYNC));
+                endpoint.longest_sync = endpoint.longest_sync.max(probed.syncing.unwrap_or_default());
                 (endpoint.node, endpoint.latest, self.size) = (Some(node), Latest::Answered(Box::new(probed)), size);
             }
             Err(why) => (endpoint.problem, endpoint.latest) = (Some(why), Latest::Failed),
@@ -151,7 +163,8 @@ impl<C> Endpoints<C> {
     /// Forgets what went wrong.
     pub(super) fn forget_problems(&mut self) {
         for endpoint in &mut self.all {
-            (endpoint.problem, endpoint.slow_sync, endpoint.deposed_in) = (None, None, None);
+            (endpoint.problem, endpoint.deposed_in) = (None, None);
+            (endpoint.longest_sync, endpoint.was_slow) = (Duration::ZERO, false);
         }
     }
 
@@ -159,6 +172,8 @@ impl<C> Endpoints<C> {
     pub(super) fn add(&mut self, leader: NodeId, address: &str) {
         let is_new = self.all.iter().all(|endpoint| endpoint.address != address);
         if self.redirected.len() < MAX_CLUSTER_SIZE as usize && self.redirected.insert(leader) && is_new {
+            // The search begins again at once.
+            self.all.iter_mut().for_each(|endpoint| endpoint.probed_at = None);
             self.all.push(Endpoint::new(address));
         }
     }
@@ -171,13 +186,14 @@ impl<C> Endpoints<C> {
     /// The endpoint that can serve the requests, with its connection. If the client is `impatient`, it does not wait
     /// for probes that might find a better one.
     pub(super) fn take(&mut self, whom: Whom, impatient: bool) -> Option<(usize, Probed<C>)> {
-        let with_status = |fits: &dyn Fn(&NodeStatus) -> bool| {
-            self.all.iter().position(|endpoint| endpoint.status().is_some_and(fits))
+        let first = |fits: &dyn Fn(&Endpoint<C>) -> bool| {
+            (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(|at| self.all[*at].was_slow)
         };
+        let with_status = |fits: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(fits));
         let at = match whom {
             Whom::Leader => self.leader(impatient),
             Whom::Anybody if impatient => with_status(&|_| true),
-            Whom::Anybody => self.all.iter().position(|endpoint| !endpoint.has_failed()),
+            Whom::Anybody => first(&|endpoint| !endpoint.has_failed()),
             Whom::One(node) => with_status(&|status| status.node == node),
             // If another node leads, the answer is a redirect, and that is final.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
@@ -192,23 +208,29 @@ impl<C> Endpoints<C> {
     /// The leader of the newest term, or a follower that can give its address.
     fn leader(&self, impatient: bool) -> Option<usize> {
         let answers = || self.all.iter().enumerate().filter_map(|(at, endpoint)| Some((at, endpoint.status()?)));
-        // A deposed leader may not know it yet. But each majority has a node that knows the newest term.
-        let is_complete = impatient || self.are_probed();
-        if !is_complete && answers().count() <= self.listed / 2 {
+        let can_choose = impatient || self.are_probed();
+        // A deposed leader may not know it yet. So wait for a majority: one of them knows the newest term.
+        if !can_choose && answers().count() <= self.listed / 2 {
             return None;
         }
-        let (informed, newest) = answers().filter(|(_, status)| status.leader.is_some()).max_by_key(|(_, s)| s.term)?;
-        let leaders = answers().filter(|(_, status)| status.leads() && status.term == newest.term);
-        let leaders = leaders.map(|(at, _)| at).filter(|at| self.all[*at].deposed_in != Some(newest.term));
-        let leader = leaders.min_by_key(|at| self.all[*at].problem.is_some());
-        leader.or((is_complete && self.may_lack(newest.leader?)).then_some(informed))
+        let informed = || answers().filter(|(_, status)| status.leader.is_some());
+        let term = informed().map(|(_, status)| status.term).max()?;
+        let informed =
+            || informed().filter(|(at, status)| status.term == term && self.all[*at].deposed_in != Some(term));
+        let leader =
+            informed().filter(|(_, status)| status.leads()).min_by_key(|(at, _)| self.all[*at].problem.is_some());
+        let followers = informed().filter(|(_, status)| can_choose && self.lacks_leader_of(status));
+        leader.or(followers.min_by_key(|(at, _)| self.all[*at].was_slow)).map(|(at, _)| at)
     }
 
-    /// May this node's address be missing? Only then the client uses a redirect: the nodes' own names often mean
-    /// nothing outside their network.
-    fn may_lack(&self, node: NodeId) -> bool {
-        let is_short = (self.listed as u64) < self.size || self.all.iter().all(|endpoint| endpoint.node.is_some());
-        is_short && !self.redirected.contains(&node) && self.all.iter().all(|endpoint| endpoint.node != Some(node))
+    /// May the address of this follower's leader be missing or wrong? Only then the client asks for a redirect, which
+    /// is a line in the follower's log. The address in it often means nothing outside the nodes' network.
+    fn lacks_leader_of(&self, follower: &NodeStatus) -> bool {
+        let Some(leader) = follower.leader else { return false };
+        let is_known = self.redirected.contains(&leader) || self.all.iter().any(|at| at.node == Some(leader));
+        let list_is_short = (self.listed as u64) < self.size;
+        let runs_elsewhere = self.are_probed() && follower.peers.contains(&(leader, true));
+        !is_known && (list_is_short || runs_elsewhere)
     }
 
     /// The endpoints at which this node is, or may be.
@@ -221,13 +243,10 @@ impl<C> Endpoints<C> {
         }
     }
 
-    /// The node with the slowest disk, if a slow disk explains the wait. It does not if a majority is down.
-    pub fn slow_disk(&self) -> Option<NodeId> {
-        let is_down = |endpoint: &&Endpoint<C>| {
-            endpoint.has_failed() && endpoint.problem.as_ref().is_none_or(|problem| problem.why != Why::Crowded)
-        };
-        let up = self.size.saturating_sub(self.all.iter().filter(is_down).count() as u64);
-        let slow = self.all.iter().filter(|endpoint| endpoint.slow_sync.is_some() && up > self.size / 2);
-        slow.max_by_key(|endpoint| endpoint.slow_sync)?.node
+    /// False if the latest probes show that half of the nodes or more do not run.
+    pub(super) fn majority_is_up(&self) -> bool {
+        let is_crowded = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|no| no.why == Why::Crowded);
+        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_crowded(endpoint));
+        self.size.saturating_sub(down.count() as u64) > self.size / 2
     }
 }

@@ -129,11 +129,43 @@ fn the_leader_of_a_newer_term_gets_the_request_at_the_first_probe() {
 fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
     let nodes = [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)];
     for (mut client, after) in
-        [(Client::writing(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 10_000)]
+        [(Client::writing(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 7000)]
     {
         client.sends();
         assert_eq!(client.sends(), to("a:1", after));
     }
+}
+
+#[test]
+fn the_syncs_for_other_clients_do_not_hide_a_broken_connection() {
+    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.sends();
+    let Node::Up { syncing, .. } = &mut client.nodes[0] else { unreachable!() };
+    *syncing = Duration::from_millis(300);
+    assert_eq!(client.sends(), to("a:1", 3000));
+}
+
+#[test]
+fn a_leader_that_was_elected_again_keeps_its_connection() {
+    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.sends();
+    client.nodes = vec![slow(node(1, 1, 3)), node(2, 1, 3), node(3, 1, 3)];
+    assert_eq!(client.sends(), (None, 30_000));
+}
+
+#[test]
+fn a_redirect_is_followed_at_once() {
+    let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.sends();
+    assert_eq!(client.hears("redirect node_1 a:1"), Ok(()));
+    assert_eq!(client.sends(), to("a:1", 0));
+}
+
+#[test]
+fn a_slow_follower_is_left_for_another_one() {
+    let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
+    assert_eq!(client.sends(), to("a:2", 0));
+    assert_eq!(client.sends(), to("a:3", 500));
 }
 
 #[test]
@@ -149,6 +181,11 @@ fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
     assert_eq!(short.sends(), (None, 30_000), "each request would be a line in the follower's log");
 
     assert_eq!(Client::writing([Node::Down, node(2, 1, 1), node(3, 1, 1)]).sends(), (None, 30_000));
+
+    let mut reaches_leader = node(2, 1, 1);
+    let Node::Up { status, .. } = &mut reaches_leader else { unreachable!() };
+    status.peers = vec![(NodeId(1), true)];
+    assert_eq!(Client::writing([Node::Down, reaches_leader, node(3, 1, 1)]).sends(), to("a:2", 0), "a:1 is wrong");
 }
 
 #[test]
@@ -165,13 +202,24 @@ fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
 }
 
 #[test]
-fn a_stale_read_waits_for_a_slow_node_and_leaves_a_frozen_one() {
-    let client = || Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), node(3, 3, 1)]);
-    for (later, expected) in [(slow(node(2, 3, 1)), (None, 30_000)), (Node::Frozen, to("a:3", 3500))] {
-        let mut client = client();
+fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
+    for (two, three, expected) in [
+        (slow(node(2, 3, 1)), node(3, 3, 1), to("a:3", 500)),
+        (Node::Frozen, node(3, 3, 1), to("a:3", 500)),
+        (slow(node(2, 3, 1)), slow(node(3, 3, 1)), (None, 30_000)),
+    ] {
+        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), three]);
         assert_eq!(client.sends(), to("a:2", 0));
-        client.nodes[1] = later;
+        client.nodes[1] = two;
         assert_eq!(client.sends(), expected);
+    }
+}
+
+#[test]
+fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
+    for whom in [Whom::One(NodeId(1)), Whom::OneAsLeader(NodeId(1))] {
+        let mut client = Client::new("a:1,a:2,a:3", whom, log(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
+        assert_eq!((client.sends().0, client.route.slow_disk()), (None, None));
     }
 }
 
@@ -182,6 +230,6 @@ fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
         let mut client = Client::writing([slow(node(1, 1, 1)), two, three]);
         client.sends();
         client.sends();
-        assert_eq!(client.route.endpoints().slow_disk(), blamed);
+        assert_eq!(client.route.slow_disk(), blamed);
     }
 }

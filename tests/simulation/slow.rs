@@ -20,7 +20,7 @@ use crate::types::Term;
 /// The time for the client to notice a new leader, apart from the delay of its connections.
 const NOTICE: Duration = Duration::from_millis(1200);
 /// The time for it to notice a broken connection during a read.
-const NOTICE_BROKEN: Duration = Duration::from_secs(12);
+const NOTICE_BROKEN: Duration = Duration::from_secs(9);
 
 /// A leader that can serve clients, and since when it can.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Profile {
         );
         let faults = [Fault::PauseLeader, Fault::CrashLeader, Fault::IsolateLeader, Fault::Pause, Fault::Crash];
         let faults = match random.below(4) {
-            // A client cannot tell a broken connection from a leader that is always busy.
+            // With a slow and busy leader the time-out ends before the client notices a broken connection.
             0 if sync == delay => vec![Fault::BreakConnection],
             0 => Vec::new(),
             1 => vec![Fault::PauseLeader],
@@ -144,7 +144,7 @@ impl World {
         // one more before it answers.
         let needs = 5 * sync.1 + 2 * delay.1 + in_world(NOTICE) + 24 * caller_delay.1;
         let waited = in_world(caller.route.waited(in_lab(now))).min(now - leader.since);
-        let broken = if caller.was_broken { in_world(NOTICE_BROKEN) + 80 * caller_delay.1 } else { 0 };
+        let broken = if caller.was_broken { in_world(NOTICE_BROKEN) + 60 * caller_delay.1 } else { 0 };
         if is_reliable && waited > needs + broken {
             return fail("answered in time", format!("caller {at} has waited for {:?}", in_lab(waited)));
         }
