@@ -59,7 +59,7 @@ impl Project {
 }
 
 #[test]
-#[ignore = "needs the linters"]
+#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
 fn typed_sources_and_untyped_tests_pass() {
     let project = Project::new("good");
     project.write("client/page/browser/new.js", TYPED_JS);
@@ -81,7 +81,7 @@ fn typed_sources_and_untyped_tests_pass() {
 }
 
 #[test]
-#[ignore = "needs the linters"]
+#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
 fn each_tool_reports_a_new_file() {
     let project = Project::new("bad");
     project.write("client/new.js", &format!("{UNTYPED_JS}debugger;\n"));
@@ -93,7 +93,7 @@ fn each_tool_reports_a_new_file() {
 }
 
 #[test]
-#[ignore = "needs the linters"]
+#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
 fn the_list_of_excluded_files_only_gets_shorter() {
     let project = Project::new("list");
     project.write("client/new.js", UNTYPED_JS);
