@@ -4,7 +4,6 @@ use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::session::route::Route;
 use raft_lab::types::NodeId;
-use raft_lab::wire::client::NodeStatus;
 
 use crate::terminal::options::{Audience, Options};
 
@@ -84,10 +83,8 @@ fn relevant<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
 /// Why this endpoint has not served the request.
 fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     let is_connected = route.address() == Some(&endpoint.address) && !endpoint.has_failed();
-    let as_leader =
-        route.status().is_some_and(NodeStatus::leads) && !matches!(route.whom, Whom::One(_) | Whom::Anybody);
     let problem = match &endpoint.problem {
-        _ if is_connected && as_leader => Why::Unconfirmed.into(),
+        _ if is_connected && route.waits_for_leader() => Why::Unconfirmed.into(),
         Some(problem) if !is_connected => problem.clone(),
         None if let Some(status) = endpoint.status().filter(|_| !is_connected) => {
             format!("is {} in term {}", status.role, status.term).into()
@@ -107,5 +104,5 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
 /// Has a leader left the request without an answer?
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| problem(route, endpoint).why == Why::Unconfirmed;
-    route.status().is_some_and(NodeStatus::leads) || route.endpoints().all.iter().any(is_unconfirmed)
+    route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
 }

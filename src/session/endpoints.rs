@@ -183,16 +183,16 @@ impl<C> Endpoints<C> {
         !self.all.iter().any(Endpoint::is_unknown)
     }
 
-    /// The endpoint that can serve the requests, with its connection. If the client is `impatient`, it does not wait
+    /// The endpoint that can serve the requests, with its connection. With `must_choose` it does not wait
     /// for probes that might find a better one.
-    pub(super) fn take(&mut self, whom: Whom, impatient: bool) -> Option<(usize, Probed<C>)> {
+    pub(super) fn take(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
         let first = |fits: &dyn Fn(&Endpoint<C>) -> bool| {
             (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(|at| self.all[*at].was_slow)
         };
         let with_status = |fits: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(fits));
         let at = match whom {
-            Whom::Leader => self.leader(impatient),
-            Whom::Anybody if impatient => with_status(&|_| true),
+            Whom::Leader => self.leader(must_choose),
+            Whom::Anybody if must_choose => with_status(&|_| true),
             Whom::Anybody => first(&|endpoint| !endpoint.has_failed()),
             Whom::One(node) => with_status(&|status| status.node == node),
             // If another node leads, the answer is a redirect, and that is final.
@@ -206,9 +206,9 @@ impl<C> Endpoints<C> {
     }
 
     /// The leader of the newest term, or a follower that can give its address.
-    fn leader(&self, impatient: bool) -> Option<usize> {
+    fn leader(&self, must_choose: bool) -> Option<usize> {
         let answers = || self.all.iter().enumerate().filter_map(|(at, endpoint)| Some((at, endpoint.status()?)));
-        let can_choose = impatient || self.are_probed();
+        let can_choose = must_choose || self.are_probed();
         // A deposed leader may not know it yet. So wait for a majority: one of them knows the newest term.
         if !can_choose && answers().count() <= self.listed / 2 {
             return None;

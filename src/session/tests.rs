@@ -225,7 +225,7 @@ fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
 
 #[test]
 fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
-    for (others, blamed) in [([node(2, 1, 1), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)] {
+    for (others, blamed) in [([slow(node(2, 1, 1)), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)] {
         let [two, three] = others;
         let mut client = Client::writing([slow(node(1, 1, 1)), two, three]);
         client.sends();
