@@ -9,15 +9,16 @@
 
   // The story in a link that somebody has pasted, whatever server it names; or undefined.
   const pasted = (text) => /^(?:https?:\/\/\S*#|#?(?=story\.))(\S+)$/.exec(text.trim())?.[1];
-  // How often the page asks whether a student's file was saved, in milliseconds.
+  // How often the page asks whether a student's file was saved, or repeats a failed request, in milliseconds.
   const PAUSE = 1000;
+  const SILENT = 'the web server does not answer';
 
   // Lets the program play a `link` or a `story`; or asks it whether the student's file was saved since this `version`.
   async function ask(wanted) {
     const { link, story = '' } = wanted;
     if (Page.core) return JSON.parse(await Page.core(['client', 'play', '--json', link === undefined ? '-' : `#${link}`], story));
     const answer = await fetch('page/play', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(wanted) }).catch(() => {
-      throw new Error('the web server does not answer');
+      throw new Error(SILENT);
     });
     const said = await answer.json();
     return said.error ? { wrong: said.error } : said;
@@ -52,7 +53,7 @@
     open() {
       // This is read now, because jobs that still run may write another place into the address.
       const place = history.state;
-      return this.next(async () => {
+      const load = async () => {
         if (!this.ready.length) {
           const { ready, levels, commands, file } = await ask({ link: '' });
           this.ready = ready.map(({ name, title, text }) => ({ name, title: title || name, story: linesOf(text) }));
@@ -62,7 +63,13 @@
         const run = await ask({ link: address.isStory() && !this.choosesLevel ? location.hash.slice(1) : 'start' });
         if (run.lines?.length) return this.take(run, place);
         return this.take({ ...await ask({ link: 'start' }), wrong: run.wrong }, null);
-      });
+      };
+      return this.next(() => load().catch((error) => {
+        if (error.message !== SILENT) throw error;
+        this.on.say('The web server does not answer. The page tries again.');
+        clearTimeout(this.retry);
+        this.retry = setTimeout(() => this.open(), PAUSE);
+      }));
     }
 
     // If the student's file was saved, the same story plays again.

@@ -1,5 +1,5 @@
 // Times in words. This script comes first, so it also makes `Page`: the one global, in which the scripts hand their
-// parts to those below them in index.html.
+// parts to those below them in the list in client/page/browser.rs.
 (() => {
   const Page = /** @type {any} */ (window).Page = {};
 

@@ -126,6 +126,12 @@ impl Browser {
         self.devtools("Network.emulateNetworkConditions", nothing);
     }
 
+    /// From now on requests for addresses that match one of these patterns fail.
+    pub fn block(&self, patterns: &[&str]) {
+        self.devtools("Network.enable", "{}");
+        self.devtools("Network.setBlockedURLs", &format!(r#"{{"urls":{patterns:?}}}"#));
+    }
+
     /// From the next page on no script runs.
     pub fn run_no_scripts(&self) {
         self.devtools("Emulation.setScriptExecutionDisabled", r#"{"value":true}"#);

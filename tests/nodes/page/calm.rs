@@ -87,6 +87,30 @@ fn lines_and_entries_wait_while_somebody_aims_at_them() {
     browser.wait(&format!("document.querySelector('#ladder').scrollTop > {top}"));
 }
 
+/// Chromium cancels all requests when a container starts or stops (`ERR_NETWORK_CHANGED`).
+#[test]
+#[ignore = "long"]
+fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
+    let Some((_lab, web, browser)) = open_page() else { return };
+    let files = "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
+    assert_eq!(browser.value(files), "2");
+    for (blocked, page) in [
+        (&["*/page.js*"][..], "/"),
+        (&["*/page.css*"], "/"),
+        (&["*/page.js*", "*/page.css*"], "/"),
+        (&["*/page/news"], "/"),
+        (&["*/page/play"], "/#figure8"),
+    ] {
+        browser.open("about:blank");
+        browser.block(blocked);
+        browser.open(&web.url(1, page));
+        browser.wait("document.body.innerText.includes('tries again.')");
+        browser.block(&[]);
+        browser.wait("!document.body.innerText.includes('tries again.') && document.querySelector('#ring .node')");
+        assert_eq!(browser.value("getComputedStyle(document.body).display"), "grid", "{blocked:?}");
+    }
+}
+
 /// Passes each piece of news through `change`.
 const NEWS: &str = "const real = fetch;
     globalThis.fetch = async (...given) => {
