@@ -98,6 +98,18 @@ fn each_claim_of_the_stories_holds() {
     assert!(claims > 200, "{claims}");
 }
 
+#[test]
+fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() {
+    let story = PAGE.iter().find(|(name, _)| *name == "figure8").expect("it is a ready story").1;
+    let until_question = story.split_once("\n? ").expect("it asks").0;
+    let run = play::story(&format!("{until_question}\n{}", branch("figure8").expect("it has another ending")));
+    assert_eq!((&run.wrong, run.broken()), (&None, Vec::new()));
+    for (name, text) in LEVELS {
+        assert!(level::lesson(name).is_some(), "{name}");
+        assert!(VirtualNodes.play(text).to_string().contains(r#""lesson":null"#), "{name} is not solved yet");
+    }
+}
+
 /// After a change `UPDATE_WRONG=1 cargo test --bin client wrong` rewrites them: read the difference.
 #[test]
 fn the_logs_of_the_wrong_nodes_are_those_of_their_stories() {

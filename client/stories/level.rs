@@ -27,6 +27,11 @@ pub const LEVELS: &[NamedStory] = &[
     level!("by-a-hair"),
 ];
 
+/// What the reader has shown by solving this level. It is not in the level's text, because links contain that.
+pub fn lesson(name: &str) -> Option<&'static str> {
+    include_str!("levels/lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+}
+
 /// The name of the level that a story plays, and its fewest moves. The error says why it plays none.
 pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
     let played = commands(text);

@@ -2,32 +2,14 @@
 // came of it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { button, field, fixed, fold, form, lasted, make, say } = Page;
-  const SILENT = 'the web server does not answer';
-
-  async function ask(path, request) {
-    try {
-      const answer = await fetch(path, request);
-      const text = await answer.text();
-      let said = {};
-      try { said = text ? JSON.parse(text) : {}; } catch { said = { error: text }; }
-      return { ok: answer.ok, said, answer };
-    } catch (error) {
-      return { ok: false, said: { error: `${SILENT} (${error.message})` } };
-    }
-  }
-  const post = (path, body) => ask(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
+  const { Orders, button, field, fixed, fold, form, lasted, make, request } = Page;
 
   class Buttons {
     constructor(panes) {
-      this.picked = 0;
+      this.picked = 1;
       this.sides = new Set();
-      // Who can start a dead node again: 'here' (the program that serves this page), 'docker' or 'by-hand'.
-      this.revives = 'by-hand';
-      this.down = null;
       this.broken = panes.broken;
-      this.reviver = panes.revive;
-      this.outcome = panes.outcome;
+      this.orders = new Orders(panes.outcome);
       this.buildDo(panes.act);
     }
 
@@ -52,8 +34,8 @@
       const ask = async (act) => {
         if (asked) return;
         asked = true;
-        this.say(key.value ? '…' : 'which key?');
-        if (key.value) this.say(await act(`keys/${encodeURIComponent(key.value)}`));
+        this.orders.say(key.value ? '…' : 'which key?');
+        if (key.value) this.orders.say(await act(`keys/${encodeURIComponent(key.value)}`));
         asked = false;
       };
       const keys = form([key, value], make('button', '', 'Put'), () => ask((path) => this.put(path, value.value)));
@@ -63,15 +45,15 @@
       pane.append(appends, keys, this.sends);
     }
 
-    append(text) { return this.order('page/append', { text }); }
+    append(text) { return this.orders.post('page/append', { text }); }
 
     async put(path, value) {
-      const { ok, said, answer } = await post(path, { type: 'PUT', value: [value] });
+      const { ok, said, answer } = await request(path, { type: 'PUT', value: [value] });
       return ok ? `put: ok ${answer.headers.get('Raft-Entry') || ''}` : said.error;
     }
 
     async get(path, key) {
-      const { ok, said } = await ask(`${path}?consistency=linearizable`);
+      const { ok, said } = await request(`${path}?consistency=linearizable`);
       return ok ? `${JSON.stringify(key)} = ${JSON.stringify(said)}` : said.error;
     }
 
@@ -95,38 +77,10 @@
 
     // --- Break
 
-    say(text, code) {
-      this.reviving = 0;
-      say(this.outcome, text, code);
-    }
-
-    // The web server answers again: removes the message that it does not.
-    answered() { if (this.outcome.said?.startsWith(SILENT)) this.say(''); }
-
-    // Posts an order, and returns whether it was done. `meanwhile`: the text until the answer comes.
-    async order(path, body, meanwhile = '') {
-      this.say(meanwhile);
-      const { ok, said } = await post(path, body);
-      const failed = (said.nodes || []).filter((row) => !row.done).map((row) => `${row.node} did nothing: ${row.why}`);
-      if (!ok) this.say(said.error || 'it was not done');
-      else if (failed.length) this.say(failed.join('; '));
-      else if (said.output || meanwhile) this.say((said.output || '').split('\n').slice(-2).join('\n'));
-      return ok;
-    }
-
-    // Starts a dead node, or shows the command for that until the node runs.
-    async revive(id) {
-      if (this.state.nodes[id - 1].returns) this.say(`node_${id} starts by itself`);
-      else if (this.revives === 'here') await this.order('admin/start', { node: String(id) });
-      else if (this.revives === 'docker') this.say(`To revive node_${id}, type in a terminal: `, `docker container start node_${id}`);
-      else this.say(`To revive node_${id}, type where the cluster runs: `, `start ${id}`);
-      this.reviving = id;
-    }
-
-    fault(node, words) { return this.order('admin/fault', { node: String(node), fault: words }); }
-    partition(parts) { return this.order('admin/partition', { parts }); }
-    heal() { return this.order('admin/heal', {}); }
-    splitVote() { return this.order('admin/split-vote', {}, 'making their timers fire together…'); }
+    fault(node, words) { return this.orders.fault(node, words); }
+    partition(parts) { return this.orders.post('admin/partition', { parts }); }
+    heal() { return this.orders.post('admin/heal', {}); }
+    splitVote() { return this.orders.post('admin/split-vote', {}, 'making their timers fire together…'); }
 
     pick(id) {
       this.picked = id;
@@ -135,14 +89,11 @@
 
     // `state`: the newest one. The buttons of Break are built once the nodes are known.
     show(state) {
-      this.state = state;
       this.showSends(state);
-      this.showRevive(state);
       const size = state.nodes.length;
       const wanted = `${size}${state.faults}`;
       if (size === 0 || this.built === wanted) return;
       this.built = wanted;
-      if (!this.picked) this.picked = 1;
       const off = !state.faults && state.nodes.some((node) => node.low > 0);
       if (off) {
         const note = make('p', 'note');
@@ -151,23 +102,6 @@
         return;
       }
       this.buildBreak(size);
-    }
-
-    // A dead node has a button that revives it, whatever tab is open.
-    showRevive(state) {
-      const down = state.nodes.filter((node) => !node.up).map((node) => node.id);
-      if (this.reviving && !down.includes(this.reviving)) this.say('');
-      if (String(down) === this.down) return;
-      this.down = String(down);
-      // Each node has its own column, so that no button moves when another one comes or goes.
-      this.reviver.style.gridTemplateColumns = `76px repeat(${state.nodes.length}, 26px)`;
-      const buttons = down.map((id) => {
-        const one = button(`${id}`, () => this.revive(id));
-        one.setAttribute('aria-label', `revive node_${id}`);
-        one.style.gridColumn = id + 1;
-        return one;
-      });
-      this.reviver.replaceChildren(...(down.length ? [make('span', '', 'Revive node'), ...buttons] : []));
     }
 
     choice(label, ids, chosen, act) {
@@ -196,12 +130,12 @@
       this.side = this.choice('the nodes of one side', ids, (id) => this.sides.has(id), (id) => { if (!this.sides.delete(id)) this.sides.add(id); });
       this.other = size > 1 ? 2 : 1;
       const pair = (words) => () => {
-        if (this.other === this.picked) return this.say('choose two different nodes');
+        if (this.other === this.picked) return this.orders.say('choose two different nodes');
         return this.fault(this.picked, words(this.other));
       };
       const split = button('Partition', () => {
         const one = [...this.sides].sort();
-        if (one.length === 0 || one.length === size) return this.say('choose the nodes of one side; the others are the other side');
+        if (one.length === 0 || one.length === size) return this.orders.say('choose the nodes of one side; the others are the other side');
         return this.partition(one.join(','));
       });
       const faults = make('span', 'buttons');

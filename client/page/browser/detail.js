@@ -12,15 +12,17 @@
     }
 
     // `view`: the chosen line, entry or moment; `broken`: what the judge says is broken; `tape`: the lines.
-    show(state, { focus, entry, sought }, broken, tape) {
+    // `isQuiet`: a screen reader does not read the changes, because it reads the sentence on top.
+    show(state, { focus, entry, sought }, broken, tape, isQuiet) {
       const missed = sought?.missed;
       const key = JSON.stringify([missed, focus?.raw, broken, entry, entry && fold.copies(state, entry.i, entry.t), meaning.timer(state)]);
       if (key === this.key) return;
       this.key = key;
+      this.box.setAttribute('aria-live', isQuiet ? 'off' : 'polite');
       this.box.replaceChildren(...(entry ? this.entry(state, entry) : focus && !this.isSaid(focus) ? this.line(state, focus, broken, tape) : this.hint(state, missed)));
     }
 
-    // In Play the words of a story already stand above the ladder.
+    // In Play the words of a story already stand on top.
     isSaid(line) { return meaning.isWords(line) && document.body.classList.contains('play'); }
 
     hint(state, missed) {
@@ -29,7 +31,7 @@
     }
 
     cause(line) {
-      return fixed(button(`${line.node ? `node_${line.node}` : 'a client'}: ${meaning.short(line)}`, () => this.on.look(line), 'cause'));
+      return fixed(button(`${line.node ? `node_${line.node}` : 'a client'}: ${meaning.named(line)}`, () => this.on.look(line), 'cause'));
     }
 
     line(state, line, broken, tape) {

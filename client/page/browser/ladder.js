@@ -10,7 +10,8 @@
   // An arrow over more rows than this is only a short piece at its end.
   const MAX_SPAN = 45;
   const RAIL = 13;
-  const TIME_WIDTH = () => (innerWidth < 700 ? 62 : 104);
+  // A ladder that is narrower than this, in pixels, shows shorter times.
+  const NARROW = 560;
 
   // Does the row show a single line, and not several that are folded?
   const isLine = (row) => row.kind === 'line' || (row.kind === 'burst' && row.a === row.b);
@@ -28,6 +29,8 @@
       this.body = this.table.createTBody();
       this.svg = shape('svg', { class: 'arrows', 'aria-hidden': 'true' });
       box.append(this.table, this.svg);
+      // The empty rows that stand for those out of sight.
+      [this.above, this.below] = [make('tr', 'space'), make('tr', 'space')];
       this.follow = true;
       this.aimed = aims(box, on.change);
       this.lanes = 0;
@@ -86,7 +89,9 @@
     measure() {
       if (this.lanes === 0) return;
       this.width = this.box.clientWidth;
-      const narrow = (this.width - TIME_WIDTH()) / (this.lanes + 1) < 48;
+      this.table.classList.toggle('narrow', this.width < NARROW);
+      this.timeWidth = this.headRow.firstChild.offsetWidth;
+      const narrow = (this.width - this.timeWidth) / (this.lanes + 1) < 48;
       for (let id = 1; id <= this.lanes; id++) this.headRow.children[id].textContent = narrow ? id : `node_${id}`;
       this.top = this.headRow.offsetHeight;
       this.height = Math.max(ROW, this.box.clientHeight - this.top);
@@ -97,7 +102,7 @@
 
     // `size`: the number of nodes. `view`: see main.js, with `live`: new lines are shown as they come; `focusPos`: the
     // position of `focus`; `broken`: the texts of lines that break a property; `silent`: since when no news comes, or
-    // ''.
+    // ''; `waits(line, peer)`: does the message of this line to that node wait for a click?
     show(size, view) {
       this.view = view;
       this.head(size);
@@ -137,7 +142,7 @@
       const to = Math.min(rows.length, this.printed ? MAX_PRINTED : Math.ceil((top + height) / ROW) + SPARE);
       this.table.setAttribute('aria-rowcount', rows.length + 1);
       const fragment = [];
-      if (from > 0) fragment.push(this.space(from * ROW));
+      if (from > 0) fragment.push(this.space(from * ROW, this.above));
       const before = this.drawn;
       this.drawn = new Map();
       let state = fold.clone(tape.stateAt(from < rows.length ? rows[from].a : tape.lines.length));
@@ -157,7 +162,7 @@
         this.drawn.set(row, { key, element });
         fragment.push(element);
       }
-      if (to < rows.length) fragment.push(this.space((rows.length - to) * ROW));
+      if (to < rows.length) fragment.push(this.space((rows.length - to) * ROW, this.below));
       else if (view.silent) fragment.push(this.silence());
       this.place(fragment);
       if (follows && Math.abs(box.scrollTop - bottom) > 1) {
@@ -200,13 +205,12 @@
       return focus.kind === 'claim' ? ['lit', 'decides'] : ['lit'];
     }
 
-    // An empty row of this height.
-    space(height) {
-      const row = make('tr', 'space');
-      row.setAttribute('aria-hidden', 'true');
-      const cell = Object.assign(make('td'), { colSpan: this.lanes + 2 });
+    // An empty row of this height. If `row` is given, it is used again: a new row makes the browser lay out the table.
+    space(height, row = make('tr', 'space')) {
+      row.ariaHidden ??= 'true';
+      const cell = row.firstChild || row.insertCell();
+      if (cell.colSpan !== this.lanes + 2) cell.colSpan = this.lanes + 2;
       cell.style.height = `${height}px`;
-      row.append(cell);
       return row;
     }
 
@@ -225,7 +229,7 @@
       if (isLine(row)) element.classList.add(...this.lit(first));
       if (isLine(row) && view.broken.has(first.raw)) element.classList.add('broken');
       const time = heading('row', 'time');
-      const small = TIME_WIDTH() < 100;
+      const small = this.width < NARROW;
       time.append(make('span', 'clock', small ? clock(first.at).slice(3, 10) : clock(first.at)));
       const gap = tape.gap(row.a);
       if (gap >= 500 && !small) time.append(make('span', 'gap', `+${lasted(gap)}`));
@@ -278,11 +282,11 @@
       label.append(dot, text);
       label.title = plain(line.raw);
       // In the last lanes of a narrow screen the words stand to the left of the dot.
-      const room = (this.width - TIME_WIDTH()) / (size + 1) * (size + 2 - lane);
+      const room = (this.width - this.timeWidth) / (size + 1) * (size + 2 - lane);
       if (lane > size) return label;
       const left = room < 190 && lane > 1 && lane * 90 > room;
       label.classList.toggle('left', left);
-      const free = left ? this.width - TIME_WIDTH() - room : room;
+      const free = left ? this.width - this.timeWidth - room : room;
       text.style.maxWidth = `${Math.max(60, Math.min(330, free - 34))}px`;
       return label;
     }
@@ -294,7 +298,7 @@
         const beats = row.sent || lines;
         words = `${beats} heartbeat${beats === 1 ? '' : 's'}`;
       } else {
-        words = `${lines} lines folded`;
+        words = row.kind === 'setup' ? 'the nodes start' : `${lines} lines folded`;
       }
       if (last.at - first.at >= 500) words += `, ${lasted(last.at - first.at)}`;
       const label = make('span', 'fold', words);
@@ -346,7 +350,7 @@
       this.paths.push([name, `M${x1 + ux * 5},${y1 + uy * 5} L${tip[0]},${tip[1]} M${tip[0]},${tip[1]} ${wing(1)} M${tip[0]},${tip[1]} ${wing(-1)}`]);
     }
 
-    // Short arrows for messages that have not arrived, as far as the lines tell.
+    // Short arrows for messages that have not arrived, as far as the lines tell. Those that are lost get a cross.
     stubs(line, number, rails, y) {
       // A message of a student's node may still wait for a click.
       const asks = (line.kind === 'voteSelf' && !this.tape.head.held) || (line.kind === 'append' && line.role === 'LEADER');
@@ -356,7 +360,8 @@
         const sign = Math.sign(rails[peer] - rails[line.node]);
         const [x, top] = [rails[line.node] + sign * 5, y(number) + 2];
         const [x2, y2] = [x + sign * 22, top + 7 + 2 * Math.abs(peer - line.node)];
-        this.paths.push(['arrow stub', `M${x},${top} L${x2},${y2} M${x2 - 3},${y2 - 3} l6,6 m0,-6 l-6,6`]);
+        const stub = `M${x},${top} L${x2},${y2}`;
+        this.paths.push(this.view.waits(line, peer) ? ['arrow waiting', stub] : ['arrow stub', `${stub} M${x2 - 3},${y2 - 3} l6,6 m0,-6 l-6,6`]);
       }
     }
   }

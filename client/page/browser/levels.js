@@ -7,8 +7,8 @@
 
   /**
    * `moves`: those so far. `reached`: how many moves the goal took; null: it is not reached.
-   * @typedef {{level: string | null, moves: number, reached: number | null, fewest: number | null}} Goal
-   * @typedef {{name: string, title: string}} Level
+   * @typedef {{level: string | null, moves: number, reached: number | null, fewest: number | null,
+   *   lesson: string | null}} Goal
    */
 
   const count = (/** @type {number} */ moves) => `${moves} move${moves === 1 ? '' : 's'}`;
@@ -35,20 +35,10 @@
   }
 
   /**
-   * A link to each level, and how far the reader has come there.
-   * @param {Level[]} levels
+   * The best result in this level, like `3 moves`; '' if it is not solved.
+   * @param {string} name
    */
-  function list(levels) {
-    const all = done();
-    return levels.map(({ name, title }) => {
-      const item = make('li');
-      const link = make('a', '', title);
-      link.href = `#${name}`;
-      item.append(link);
-      if (all[name]) item.append(make('span', 'right', ` ✓ ${count(all[name])}`));
-      return item;
-    });
-  }
+  const best = (name) => (done()[name] ? count(done()[name]) : '');
 
   /**
    * Says that the page shows an earlier moment than the last one. `on.now()` goes to the last one.
@@ -75,6 +65,6 @@
     return [make('span', 'right', `Done with ${count(reached)}.${best} `), copy, ' ', ...back, copied];
   }
 
-  const levels = { HINT, earlier, list, remember, score };
+  const levels = { HINT, best, earlier, remember, score };
   Object.assign(Page, { levels });
 })();

@@ -2,11 +2,15 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { aims, fixed, fold, heading, make, meaning, plain } = Page;
-  // Widths in pixels: a cell, a node's name, its numbers, and the cell that stands for all older entries.
-  const CELL = 38;
-  const LABEL = 96;
-  const NUMBERS = 158;
-  const OLD = 66;
+  // Widths in pixels: the least for a cell without a string and with one, the most for any cell, and the padding around
+  // it.
+  const [CELL, STRING, WIDEST, PADDING] = [36, 56, 110, 4];
+  // The same for the names of the nodes with the padding of the box, for their numbers, and for the cell that stands
+  // for all older entries.
+  const [LABEL, NUMBERS, OLD] = [122, 124, 50];
+  // In a box that is narrower than this, the cells may take the room of the numbers. The reader then scrolls to those.
+  const NARROW = 500;
+  const MAX_COLUMNS = 24;
   // If an entry waits longer than this, in milliseconds, a text says what for.
   const PATIENCE = 400;
 
@@ -20,7 +24,9 @@
       // How many cells to leave out, because the table was still too wide with those that should fit.
       this.fewer = 0;
       new ResizeObserver(() => {
-        if (this.width !== box.clientWidth) Object.assign(this, { width: box.clientWidth, fewer: 0 });
+        if (this.width === box.clientWidth) return;
+        Object.assign(this, { width: box.clientWidth, fewer: 0 });
+        on.change();
       }).observe(box);
       box.addEventListener('click', (event) => {
         const button = event.target.closest('button[data-i]');
@@ -33,28 +39,44 @@
     show(state, picked, now) {
       const waits = this.waits(state, now);
       const last = Math.max(0, ...state.nodes.map(fold.end));
-      const fits = (width) => Math.max(2, Math.min(24, Math.floor((width - LABEL - NUMBERS) / CELL) - this.fewer));
-      const room = fits(this.width) < last ? fits(this.width - OLD) : fits(this.width);
-      const key = JSON.stringify([room, picked, waits, state.nodes.map((node) => [
+      const widths = this.widths(state, last);
+      const room = widths.length;
+      const key = JSON.stringify([widths, picked, waits, state.nodes.map((node) => [
         node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.heard, node.match, node.cut,
         node.cells.slice(-room).map((cell) => [cell.t, cell.w]),
       ])]);
       if (key === this.box.said || (now !== Infinity && this.aimed())) return;
       this.box.said = key;
       const from = Math.max(1, last - room + 1);
-      const columns = Array.from({ length: Math.min(room, last) }, (_, n) => from + n);
+      const columns = widths.map((_, n) => from + n);
       const lead = fold.leader(state);
       const table = fixed(make('table', state.nodes.length > 3 ? 'many' : ''));
       table.createCaption().textContent = 'The log of each node. A solid cell is committed there, a dashed one is on its disk only.';
-      table.append(this.heads(columns, from));
+      table.append(this.heads(columns, from, widths));
       const body = table.createTBody();
       for (const node of state.nodes) body.append(this.row(node, columns, from, lead, picked, state));
       table.append(this.foot(state, columns, from));
       this.draw(table, waits);
-      if (this.box.scrollWidth > this.width && room > 2) {
+      if (this.box.scrollWidth > this.width && this.width >= NARROW && room > 2) {
         this.fewer++;
         this.show(state, picked, now);
       }
+    }
+
+    // The widths of the newest columns that fit. A column with a string is wider.
+    widths(state, last) {
+      const free = this.width - LABEL - (this.width < NARROW ? 0 : NUMBERS);
+      const hasString = (i) => state.nodes.some((node) => fold.cell(node, i)?.w.includes('"'));
+      const count = Math.min(last, MAX_COLUMNS);
+      const widths = Array.from({ length: count }, (_, n) => (hasString(last - count + 1 + n) ? STRING : CELL));
+      const room = () => free - (widths.length < last ? OLD : 0) - PADDING * widths.length;
+      const sum = () => widths.reduce((a, b) => a + b, 0);
+      while (widths.length > 2 && sum() > room()) widths.shift();
+      widths.splice(0, Math.max(0, Math.min(this.fewer, widths.length - 2)));
+      // Free room makes the cells wider, unless the table has been too wide before.
+      const spare = room() - (this.width < NARROW ? NUMBERS : 0);
+      const scale = this.fewer ? 1 : Math.max(1, Math.min(WIDEST / STRING, spare / sum()));
+      return widths.map((width) => Math.floor(width * scale));
     }
 
     draw(table, waits) {
@@ -80,17 +102,21 @@
       line.append(
         make('span', 'bar agreed', ''), 'committed',
         make('span', 'bar done', ''), 'applied here',
-        make('span', 'bar known', ''), 'match: the leader knows',
+        make('span', 'bar known', ''), 'match (leader\'s view)',
       );
       return line;
     }
 
-    heads(columns, from) {
+    heads(columns, from, widths) {
       const heads = make('thead');
       const row = heads.insertRow();
       row.append(heading('col', 'corner', 'index'));
       if (from > 1) row.append(make('th', 'old', ''));
-      row.append(...columns.map((i) => heading('col', '', String(i))));
+      columns.forEach((i, n) => {
+        const index = make('div', '', i);
+        index.style.minWidth = `${widths[n]}px`;
+        row.appendChild(heading('col', '')).append(index);
+      });
       for (const [name, title] of [
         ['commit', 'committed and applied here through this index: a COMMIT line says both'],
         ['match', 'match_index: the leader knows that this node has everything through this index'],
@@ -139,6 +165,7 @@
       }
       const committed = i <= node.commit;
       const button = make('button', `cell t${entry.t % 8} ${committed ? 'solid' : 'dashed'}${picked && picked.i === i && picked.t === entry.t ? ' picked' : ''}`, `t${entry.t}`);
+      button.append(Object.assign(make('span', entry.w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: entry.w.replace(/^"(.*)"$/s, '$1') }));
       button.type = 'button';
       button.dataset.i = i;
       button.dataset.t = entry.t;

@@ -45,6 +45,16 @@
 
   const short = (line) => line.call ?? (SHORT[line.kind] ? SHORT[line.kind](line) : line.text ?? line.raw);
 
+  // The same out of context. The return value of a student's node, like `True` or `2`, does not say that it is a vote.
+  const named = (line) => (line.kind === 'granted' || line.kind === 'denied' ? SHORT[line.kind](line) : short(line));
+
+  // The outcomes of a client's request that a node reports in a CLIENT line.
+  const OUTCOMES = [
+    [/ redirected to node_\d+/, 'Only the leader takes strings. This node sends the client there.'],
+    [/ refused: no leader is known/, 'Only the leader takes strings, and this node knows of none. The client tries again.'],
+    [/ answered unknown: /, 'The node lost its leadership before the entry was committed. The next leader may keep the entry or remove it.'],
+  ];
+
   const LONG = {
     start: () => ['The process starts and reads its disk. Term, vote and log are there as they were: what a node has promised survives a crash.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
@@ -81,6 +91,7 @@
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs a majority that can talk, not all.`, '§2'],
     made: (line) => [`It keeps the state through ${entry(line.last)} and removes the log before it.`, '§7'],
     installed: (line) => [`The leader's log does not reach back to what this node needs, so it takes the leader's snapshot through ${entry(line.last)}.`, '§7'],
+    other: (line) => OUTCOMES.filter(([form]) => form.test(line.text)).map(([, words]) => [words, '§8'])[0],
     error: () => ['Something is wrong: the line says what, where and the cure.', ''],
     fault: () => ['Somebody ordered this fault, or its end. Nothing on the disk changes, so no fault can break the protocol.', '§2 (the failures Raft withstands)'],
     send: (line) => ({
@@ -103,7 +114,7 @@
     printed: () => 'The node prints this.',
     silent: () => 'Its own time has passed, and it has called nobody. Has a thread ended, or does it wait for an answer without a time limit?',
     voteSelf: () => 'A node that hears no heartbeat for 6 to 10 s stands: it begins a new term, votes for itself, and asks the others for their vote.',
-    granted: (line) => `It votes for ${name(line.peer)}. That is its one vote in t${line.term}.`,
+    granted: (line) => `It votes for ${name(line.peer)}. A node may vote only once in a term.`,
     denied: (line) => `It does not vote for ${name(line.peer)}. A node has one vote per term, and a candidate has given it to itself.`,
     state: () => 'Its first heartbeat since it stood, or is_leader(), says that it leads. For that it needs two of the three votes, its own included.',
     beatSent: () => 'The leader calls the others every 2 s, so that none of them stands.',
@@ -159,10 +170,20 @@
     [/heartbeat=yes/, '♥', 'I lead'], [/entries=0/, '→', 'this is committed'], [/matched=/, '✓', 'I have them'], [/rejected=/, '✗', 'I lack what comes before'],
     [/^install-snapshot term/, '+', 'take this snapshot'], [/^install-snapshot-reply/, '✓', 'I have it so far'], [/^term-is-over/, '✗', 'your term is over'],
   ];
-  // `true`: a student's nodes do not have it.
-  const SIGNS = [['?', 'vote for me'], ['✓', 'yes'], ['✗', 'no'], ['+', 'entries'], ['♥', 'I lead'], ['→', 'commit', true],
-    ['F', 'follower'], ['P', 'asks before it stands', true], ['C', 'candidate'], ['L', 'leader']];
+  // The letters of roles, and the signs of messages. `true`: a student's nodes do not have it.
+  const SIGNS = [[['F', 'follower'], ['P', 'pre-candidate', true], ['C', 'candidate'], ['L', 'leader']],
+    [['?', 'vote for me'], ['✓', 'yes'], ['✗', 'no'], ['+', 'entries'], ['♥', 'I lead'], ['→', 'commit', true]]];
   const message = (text) => (MESSAGES.find(([form]) => form.test(text)) || [null, '•', text]).slice(1);
+
+  // The sign of a message, by the kind of line that its arrival causes.
+  const ARRIVED = { granted: '?', denied: '?', received: '✓', refused: '✗', replicated: '✓', append: '+', truncate: '+', took: '+', commit: '→', beatHeard: '♥' };
+
+  // The message from the node of `cause` to that of `line`, as a list that is empty if there is none. `share`: 0 at
+  // the sender, 1 at the receiver.
+  function flight(cause, line, share) {
+    const sign = ARRIVED[line.kind];
+    return sign && cause.node && line.node && cause.node !== line.node ? [{ from: cause.node, to: line.node, share, term: cause.term, sign }] : [];
+  }
 
   // Explains the arcs in the ring, or the terms of a student's nodes.
   function timer(state) {
@@ -199,6 +220,6 @@
     return { found, words: `${has}, but ${lead ? 'the' : 'a'} leader has to count them first.`, missing };
   }
 
-  const meaning = { short, long, isWords, readable, stale, timer, entryStory, role, letter, message, SIGNS };
+  const meaning = { short, named, flight, long, isWords, readable, stale, timer, entryStory, role, letter, message, SIGNS };
   Object.assign(Page, { meaning });
 })();

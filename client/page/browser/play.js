@@ -56,7 +56,7 @@
       const load = async () => {
         if (!this.ready.length) {
           const { ready, levels, commands, file } = await ask({ link: '' });
-          this.ready = ready.map(({ name, title, text }) => ({ name, title: title || name, story: linesOf(text) }));
+          this.ready = ready.map((one) => ({ ...one, title: one.title || one.name, story: linesOf(one.text) }));
           Object.assign(this, { levels, commands, file });
           if (file) setInterval(() => { if (!document.hidden) this.look(); }, PAUSE);
         }
@@ -92,6 +92,8 @@
       Object.assign(this, { story, messages, codes, goal, version });
       // Leaves out the commands of clients: the line of the client's request says the same.
       run.lines = run.lines.filter((line) => line.kind !== 'story' || !/^(append|append-to|put|read) /.test(line.words));
+      // The claims of a ready story are its tests. The reader sees only those that fail.
+      if (this.title) run.lines = run.lines.filter((line) => !line.holds);
       this.on.show(run, place);
       this.on.say(run.wrong || '');
     }
@@ -130,6 +132,11 @@
       return this.next(() => this.change(this.story.slice(0, all ? this.story.findLastIndex((line) => /^goal\b/.test(line)) + 1 : -1)));
     }
 
+    // Goes back to the question of a ready story, and continues with these lines instead.
+    branch(text) {
+      return this.next(() => this.change([...this.story.slice(0, this.story.findLastIndex((line) => line[0] === '?') + 1), ...linesOf(text)]));
+    }
+
     // The address of the moment that is shown. It leaves out the story's texts, because a story with texts opens at its
     // beginning.
     get moment() { return addressOf(this.codes.filter((_, n) => n < this.on.step() && !/^[#?]/.test(this.story[n]))); }
@@ -156,15 +163,18 @@
       return there.map(({ key, ...one }) => ({ ...one, alone: links[key] === 1, of: links[key] }));
     }
 
-    // The title of the open level or ready story, whether the reader has `changed` it, and the `next` one; or null.
+    // The title of the open level or ready story, whether the reader has `changed` it, its other ending (`branch`), and
+    // the `next` one; or null.
     get title() {
       const level = this.levels.findIndex(({ name }) => name === this.goal?.level);
       if (level >= 0) return { title: this.levels[level].title, next: (this.goal.reached !== null && this.levels[level + 1]) || null };
       // The reader may have changed the story. Its first text still tells which one it is.
       const at = this.ready.findIndex(({ story }) => this.story.includes(story.find((line) => /^[#?]/.test(line))));
       if (at < 0) return null;
-      const { story, title } = this.ready[at];
-      return { title, changed: story.join('\n') !== this.story.join('\n'), next: this.ready[at + 1] || null };
+      const { story, title, group, branch } = this.ready[at];
+      const changed = story.join('\n') !== this.story.join('\n');
+      const next = this.ready.slice(at + 1).find((one) => one.group !== 'empty');
+      return { title, changed, branch: changed ? null : branch, next: group === 'empty' ? null : next };
     }
   }
 

@@ -81,7 +81,7 @@
       if (ends) this.on.end();
     }
 
-    // The messages that are on their way: {from, to, share, term}. `share`: 0 at the sender, 1 at the receiver.
+    // The messages that are on their way: see `flight` in meaning.js.
     flights() {
       if (!this.playing || !this.isSlow || calm.matches) return [];
       const { lines } = this.tape;
@@ -92,9 +92,7 @@
         const arrives = this.timeOf(pos);
         for (const cause of line.causes) {
           const left = this.times.get(cause);
-          const between = cause.node && line.node && cause.node !== line.node;
-          if (!between || left === undefined || left > now || arrives <= left) continue;
-          found.push({ from: cause.node, to: line.node, share: (now - left) / (arrives - left), term: line.term });
+          if (left <= now && left < arrives) found.push(...meaning.flight(cause, line, (now - left) / (arrives - left)));
         }
       }
       return found;

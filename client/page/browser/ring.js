@@ -1,8 +1,18 @@
 // The ring: the nodes, and the links between them, at the moment that is shown.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, lasted, meaning, plain, shape } = Page;
+  const { fold, lasted, make, meaning, plain, shape } = Page;
   const [WIDTH, HEIGHT, R] = [300, 248, 25];
+  const calm = matchMedia('(prefers-reduced-motion: reduce)');
+  // How long a clicked message flies, in milliseconds.
+  const FLIGHT = 300;
+
+  // These two leave an element alone if nothing changes. Else the browser computes its style again in each frame.
+  const write = (element, text) => { if (element.textContent !== text) element.textContent = text; };
+  const set = (element, name, value) => { if (element.getAttribute(name) !== value) element.setAttribute(name, value); };
+
+  // A message: a disc with its sign, and a tip that points in the direction `turn`.
+  const envelope = (sign, turn) => [shape('path', { d: 'M3,-8.5 L17,0 L3,8.5 z', transform: `rotate(${turn})` }), shape('circle', { class: 'dot', r: 9 }), shape('text', { y: 4 }, sign)];
 
   // Calls `act(false)` for a click or for Enter, and `act(true)` for the Delete key. The mouse does not take the focus:
   // the space key goes on playing and pausing.
@@ -49,10 +59,12 @@
       return [WIDTH / 2 + spread[0] * Math.cos(angle), HEIGHT / 2 + 2 + (this.size === 3 ? 14 : 0) + spread[1] * Math.sin(angle)];
     }
 
+    shapeOf(id) { return this.parts[id - 1].group; }
+
     build(size) {
       if (this.size === size) return;
       Object.assign(this, { size, linkKey: '', lettersKey: '', gripsKey: '' });
-      const many = size > 5 ? `-62 -38 ${WIDTH + 124} ${HEIGHT + 76}` : `-16 0 ${WIDTH + 32} ${HEIGHT - 8}`;
+      const many = size > 5 ? `-62 -38 ${WIDTH + 124} ${HEIGHT + 76}` : `-16 0 ${WIDTH + 32} ${HEIGHT - 4}`;
       this.svg.setAttribute('viewBox', size > 3 ? many : `0 0 ${WIDTH} ${HEIGHT}`);
       this.svg.replaceChildren();
       this.links = shape('g', { class: 'links' });
@@ -110,9 +122,20 @@
       const term = Number(/term=(\d+)/.exec(one.text)?.[1] || 0);
       const name = `node_${one.from} to node_${one.to}: ${words}`;
       const group = shape('g', { class: `message t${term % 8}`, role: 'button', tabindex: 0, 'aria-label': name, 'data-key': one.n, 'data-to': one.to, transform: `translate(${x},${y})` });
-      group.append(shape('title', {}, `${name} (${plain(one.text)})`), shape('circle', { class: 'touch', r: 13 }), shape('path', { d: 'M10,-5 l7,5 l-7,5 z', transform: `rotate(${turn})` }), shape('circle', { class: 'dot', r: 9 }), shape('text', { y: 4 }, sign));
+      group.append(shape('title', {}, `${name} (${plain(one.text)})`), shape('circle', { class: 'touch', r: 13 }), ...envelope(sign, turn));
       pressed(group, (breaks) => this.on.move(one, breaks));
       return group;
+    }
+
+    // Lets a clicked message fly to its node, or fade if it is lost. Returns {done, cancel}: a promise for the end of
+    // the animation, and a function that puts the message back.
+    send({ n, from, to, place }, isLost) {
+      const [{ x, y }, [x2, y2]] = [this.spot(from, to, place), this.place(to)];
+      const start = `translate(${x}px, ${y}px)`;
+      const end = isLost ? { transform: `${start} scale(.2)`, opacity: 0 } : { transform: `translate(${x2}px, ${y2}px)` };
+      const duration = calm.matches ? 0 : FLIGHT;
+      const animation = duration && this.letters.querySelector(`[data-key="${n}"]`)?.animate([{ transform: start }, end], { duration, easing: 'ease-in', fill: 'forwards' });
+      return { done: new Promise((done) => { setTimeout(done, duration); }), cancel: () => animation && animation.cancel() };
     }
 
     // Says how many messages wait behind those that are shown.
@@ -142,7 +165,7 @@
       return this.place(id)[1] < HEIGHT / 2 ? -R - 24 : R + 22;
     }
 
-    // `now`: the time of the day by which the timers run, in milliseconds; `picked`: the node that the buttons mean, or
+    // `now`: the time of the day by which the timers run, in milliseconds; `picked`: the selected node, or
     // 0; `flights`: see player.js.
     show(state, now, picked, flights) {
       this.build(state.nodes.length);
@@ -155,9 +178,9 @@
     node(part, node, state, now, picked) {
       const paused = node.up && node.pausedUntil > now;
       const condition = !node.up ? 'down' : !node.known ? 'unknown' : !node.heard ? 'lost' : paused ? 'paused' : 'up';
-      part.group.setAttribute('class', `node ${condition} role-${meaning.letter(node).toLowerCase()} t${node.term % 8}${picked === node.id ? ' picked' : ''}`);
-      part.letter.textContent = condition === 'unknown' ? '?' : condition === 'down' ? '×' : meaning.letter(node);
-      part.term.textContent = node.known ? `t${node.term}` : '';
+      set(part.group, 'class', `node ${condition} role-${meaning.letter(node).toLowerCase()} t${node.term % 8}${picked === node.id ? ' picked' : ''}`);
+      write(part.letter, condition === 'unknown' ? '?' : condition === 'down' ? '×' : meaning.letter(node));
+      write(part.term, node.known ? `t${node.term}` : '');
       const stale = meaning.stale(state, node).split(',')[0].replace(/ of t\d+$/, '');
       let note = '';
       if (condition === 'unknown') note = 'not seen yet';
@@ -168,12 +191,12 @@
       else if (stale) note = stale;
       else if (node.leader) note = `follows node_${node.leader}`;
       else note = node.role === 'FOLLOWER' ? 'knows no leader' : 'wants votes';
-      part.note.textContent = note;
+      write(part.note, note);
       part.note.classList.toggle('warn', Boolean(stale));
       const why = condition === 'down' ? `, ${node.downWhy}` : '';
       const words = `node_${node.id}: ${condition === 'up' ? meaning.role(node) : condition}, term ${node.term}, ${note}${why}`;
-      part.title.textContent = words;
-      part.group.setAttribute('aria-label', words);
+      write(part.title, words);
+      set(part.group, 'aria-label', words);
       this.timer(part, node, now, condition);
       this.pips(part, node, state);
     }
@@ -185,9 +208,9 @@
       const left = runs ? Math.max(0, 1 - Math.max(0, now - node.resetAt) / node.high) : 0;
       const risk = runs ? 1 - node.low / node.high : 0;
       const solid = Math.max(0, left - risk) * 100;
-      part.timer.setAttribute('stroke-dasharray', `${solid} 100`);
-      part.timer.setAttribute('stroke-dashoffset', `${-Math.min(left, risk) * 100}`);
-      part.risk.setAttribute('stroke-dasharray', `${Math.min(left, risk) * 100} 100`);
+      set(part.timer, 'stroke-dasharray', `${solid} 100`);
+      set(part.timer, 'stroke-dashoffset', `${-Math.min(left, risk) * 100}`);
+      set(part.risk, 'stroke-dasharray', `${Math.min(left, risk) * 100} 100`);
       part.timer.classList.toggle('none', solid <= 0);
       part.risk.classList.toggle('none', left <= 0);
     }
@@ -259,10 +282,23 @@
       if (flights.length === 0 && this.flights.childElementCount === 0) return;
       this.flights.replaceChildren(...flights.filter((one) => one.from <= this.size && one.to <= this.size).map((one) => {
         const [[x1, y1], [x2, y2]] = [this.place(one.from), this.place(one.to)];
-        return shape('circle', { class: `flight t${one.term % 8}`, r: 5, cx: x1 + (x2 - x1) * one.share, cy: y1 + (y2 - y1) * one.share });
+        const group = shape('g', { class: `flight t${one.term % 8}`, transform: `translate(${x1 + (x2 - x1) * one.share},${y1 + (y2 - y1) * one.share})` });
+        group.append(...envelope(one.sign, Math.atan2(y2 - y1, x2 - x1) * 180 / Math.PI));
+        return group;
       }));
     }
   }
 
-  Object.assign(Page, { Ring });
+  // Explains the letters of the roles, and the signs of messages.
+  function showSigns(box) {
+    for (const signs of meaning.SIGNS) {
+      box.appendChild(make('span')).append(...signs.map(([sign, words, own]) => {
+        const one = make('span', own ? 'own' : '', ` ${words}`);
+        one.prepend(make('b', '', sign));
+        return one;
+      }));
+    }
+  }
+
+  Object.assign(Page, { Ring, showSigns });
 })();

@@ -1,14 +1,15 @@
 // The open story. Until the reader has answered a question, the page shows no lines after it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Play, Tools, Words, meaning } = Page;
+  const { Play, Tools, Words, meaning, showMenu } = Page;
 
   class Story {
     // `page`: its parts `tape`, `view`, `player` and `verdict`. `at()`: how many lines it shows. `look(line)`,
     // `start()`, `now()`, `lookAtBroken()`: goes to a line, to the beginning, to the end, or to the line that breaks a
     // property. `toggle()`: plays or pauses. `touch()`: something has changed.
-    constructor(page, { pane, band, signs }) {
+    constructor(page, { pane, band, menu }) {
       this.page = page;
+      this.menu = menu;
       this.run = { lines: [], verdict: null };
       this.play = new Play({
         show: (run, place) => this.take(run, place),
@@ -16,21 +17,36 @@
         step: () => this.step(),
         place: () => ({ pos: page.view.pos }),
       });
-      this.tools = new Tools(pane, signs, { act: (line) => this.play.act(line), change: page.touch });
+      this.tools = new Tools(pane, { act: (line) => this.play.act(line), change: page.touch });
       this.words = new Words(band, {
         go: page.toggle,
         answered: () => { if (!page.player.playing) page.toggle(); },
         judge: () => this.ask(),
         now: page.now,
         undo: (all) => this.play.undo(all),
+        branch: (text) => this.play.branch(text),
       });
     }
 
     // --- clicks
 
     pick(node, breaks) { this.play.act(`${this.tools.clicked(breaks)[node.up ? 'up' : 'down']} ${node.id}`); }
-    move(message, breaks) { this.play.move(message, this.tools.clicked(breaks).message); }
     link(a, b, cut) { this.play.act(`${cut ? 'heal' : 'cut'} ${a}->${b} ${b}->${a}`); }
+
+    // The message flies first, and arrives then. Later clicks wait for that, so they keep their order.
+    async move(ring, message, breaks) {
+      const does = this.tools.clicked(breaks).message;
+      const flight = does === 'duplicate' ? null : ring.send(message, does === 'drop');
+      this.play.next(() => flight?.done);
+      await this.play.move(message, does);
+      requestAnimationFrame(() => flight?.cancel());
+    }
+
+    // Is a message that this line has sent to `peer` still under way at the end of the tape?
+    waits(line, peer) {
+      const messages = this.play.underWay(this.page.tape.lines.at(-1).step);
+      return messages.some(({ from, to, sent }) => from === line.node && to === peer && sent === line.step);
+    }
 
     // The number of the last line of the story whose effects the page shows. At the line of a command itself, the
     // command is not carried out yet.
@@ -51,7 +67,12 @@
       const { tape } = this.page;
       this.page.now();
       this.run = run;
-      this.words.begin(run.lines, this.play, place);
+      const { ready, levels, story, choosesLevel } = this.play;
+      const showsMenu = story.join() === 'lab 3';
+      document.body.classList.toggle('menu', showsMenu);
+      document.body.classList.toggle('watched', Boolean(this.play.title) && !run.goal);
+      if (showsMenu) showMenu(this.menu, [...ready, ...levels], choosesLevel);
+      this.words.begin(run.lines, this.play, place, showsMenu);
       this.tools.explain(this.play.commands, this.play.file);
       const { file, saved } = this.play;
       if (file) document.getElementById('about').textContent = saved ? `${file}, as saved at ${saved}` : file;
@@ -103,9 +124,10 @@
 
     show(ring, state) {
       const at = this.page.at();
-      ring.drawLetters(this.play.underWay(this.step()));
+      const messages = this.play.underWay(this.step());
+      ring.drawLetters(messages);
       ring.drawGrips(state, this.tools.click === 'breaks it');
-      this.tools.show(state);
+      this.tools.show(state, messages.length);
       this.words.show(at, this.isOver(), this.page.player.playing);
     }
   }

@@ -208,6 +208,12 @@
       return true;
     }
 
+    // Does the line belong to the start of a story's nodes? `last`: the row above it.
+    isSetup(line, last) {
+      if (line.step === undefined || !['start', 'peer'].includes(line.kind)) return false;
+      return last?.kind === 'setup' || this.lines.find(({ node }) => node > 0) === line;
+    }
+
     // Makes the rows of the ladder from the line at `from` on. A row holds the lines from `a` to `b`, with their
     // highest term `top`, their `flags` for the timeline, and how many heartbeats were `sent`.
     buildRows(from) {
@@ -218,9 +224,12 @@
       for (; pos < lines.length; pos++) {
         const line = lines[pos];
         const last = rows[rows.length - 1];
+        const isBusy = !this.whole && pos >= COLLAPSE_RATE && Math.abs(line.at - lines[pos - COLLAPSE_RATE].at) < 1000;
         let kind = 'line';
-        if (this.quietBeat(line)) kind = 'beats';
-        else if (!this.whole && pos >= COLLAPSE_RATE && Math.abs(line.at - lines[pos - COLLAPSE_RATE].at) < 1000 && !NEVER_COLLAPSED.has(line.kind)) kind = 'burst';
+        // A heartbeat does not end the fold of a busy run.
+        if (this.quietBeat(line)) kind = isBusy && last?.kind === 'burst' ? 'burst' : 'beats';
+        else if (isBusy && !NEVER_COLLAPSED.has(line.kind)) kind = 'burst';
+        else if (this.isSetup(line, last)) kind = 'setup';
         if (this.open.has(line)) kind = 'line';
         const flag = FLAGS[line.kind] ? FLAGS[line.kind](line) : 0;
         const top = Math.max(line.term, last ? last.top : 0);

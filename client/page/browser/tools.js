@@ -1,7 +1,7 @@
 // The tools of Play: what a click does, buttons that move all messages, strings to append, and a field for any command.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { button, field, fixed, fold, form, make, meaning, say } = Page;
+  const { button, field, fixed, fold, form, make, say } = Page;
 
   // The commands for a click on a node, on a dead node and on a message; and the same in words. `student`: the words
   // for a student's nodes.
@@ -12,21 +12,17 @@
   };
 
   class Tools {
-    // `signs`: the box that explains the signs. `on.act(command)`: the reader wants this; `on.change()`: a click does
-    // something else now.
-    constructor(pane, signs, on) {
+    // `on.act(command)`: the reader wants this; `on.change()`: a click does something else now.
+    constructor(pane, on) {
       this.on = on;
       this.click = 'lets it happen';
       this.heal = button('Heal all', () => on.act('heal'));
+      this.lose = button('All are lost', () => on.act('drop *->*'));
       const all = make('div', 'line');
-      all.append(button('All messages arrive', () => on.act('deliver')), button('Let it run 2 s', () => on.act('run 2s')), this.heal);
-      // The signs of messages, and the letters of the roles.
-      signs.replaceChildren(...meaning.SIGNS.map(([sign, words, own]) => {
-        const one = make('span', own ? 'own' : '', ` ${words}`);
-        one.prepend(make('b', '', sign));
-        return one;
-      }));
-      pane.append(this.clicks(), this.does, all, this.appending(), this.typing());
+      all.append(button('All messages arrive', () => on.act('deliver')), this.lose, button('Let it run 2 s', () => on.act('run 2s')), this.heal);
+      const forms = make('div', 'forms');
+      forms.append(this.appending(), this.typing(), this.list);
+      pane.append(this.clicks(), this.does, all, forms);
     }
 
     clicks() {
@@ -57,15 +53,14 @@
       this.node.setAttribute('aria-label', 'the node that a client asks');
       // The leader is chosen until the reader chooses another node.
       this.node.addEventListener('change', () => { this.chosen = true; });
-      return form([make('span', 'what', 'append'), text, 'at', this.node], make('button', '', 'Append'), () => { if (text.value) this.on.act(`append ${this.node.value} "${text.value.replace(/["\\]/g, '\\$&')}"`); });
+      return form([text, 'at', this.node], make('button', '', 'Append'), () => { if (text.value) this.on.act(`append ${this.node.value} "${text.value.replace(/["\\]/g, '\\$&')}"`); });
     }
 
     typing() {
-      const input = field('a command, or a link', 'a command, like partition 1 | 2 3, or a link', { maxLength: 4000 });
+      const input = field('a command, or a link', 'a command, or a link', { maxLength: 4000 });
       this.commands = make('dl');
       this.list = make('details');
       this.list.append(make('summary', '', 'All commands'), this.commands);
-      const box = make('div');
       // A wrong command stays in the field, to be corrected.
       const submit = async () => {
         const line = input.value;
@@ -78,8 +73,7 @@
         event.preventDefault();
         this.on.act(text);
       });
-      box.append(form([input], make('button', '', 'Do it'), submit), this.list);
-      return box;
+      return form([input], make('button', '', 'Do it'), submit);
     }
 
     // `commands`: {usage, does}, all that the program knows. `file`: the student's file with these nodes, or null.
@@ -90,8 +84,10 @@
       this.commands.replaceChildren(...commands.flatMap(({ usage, does }) => [fixed(make('dt', '', usage)), make('dd', '', does)]));
     }
 
-    show(state) {
+    // `waiting`: how many messages are under way.
+    show(state, waiting) {
       const { nodes } = state;
+      this.lose.disabled = waiting === 0;
       if (this.node.options.length !== nodes.length) {
         this.node.replaceChildren(...nodes.map(({ id }) => new Option(`node_${id}`, id)));
         this.chosen = false;

@@ -1,9 +1,9 @@
-// The words of a story: what it tells and asks the reader, and links to the other stories.
+// The words of a story: what it tells and asks the reader, and the buttons that lead on.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, levels, make, meaning, say } = Page;
-  const STUDENT_HINT = 'Nothing moves unless you move it. Click a node: its own time passes until it calls another one. Then click a message: it arrives. Or choose a story:';
-  const HINT = 'Nothing moves unless you move it. Click a node: its timer fires. Then click a message: it arrives. Or choose a story:';
+  const STUDENT_HINT = 'Nothing moves unless you move it. Click a node: its own time passes until it calls another one. Then click a message: it arrives.';
+  const HINT = 'Nothing moves unless you move it. Click a node: its timer fires. Then click a message: it arrives.';
 
   // Words are `# a text`, `? a question | the right answer | a wrong one`, or `? a question` for the judge. `answer`:
   // what the reader chose; undefined: nothing yet; '': the story went on without an answer; null: this is not asked any
@@ -17,7 +17,7 @@
 
   class Words {
     // `on.go()`: plays or pauses; `on.answered()`: the story goes on after an answer; `on.judge()`: the reader wants
-    // the verdict; `on.now()`, `on.undo(all)`: see levels.js.
+    // the verdict; `on.branch(text)`: wants the story's other ending; `on.now()`, `on.undo(all)`: see levels.js.
     constructor(box, on) {
       this.on = on;
       this.box = box;
@@ -34,20 +34,21 @@
       this.reply = make('p');
       this.reply.setAttribute('aria-live', 'polite');
       this.answers = make('div', 'buttons');
-      this.stories = make('ul', 'stories');
       this.go = button('Go on', () => on.go(), 'main');
       this.next = make('a', 'button');
-      this.go.hidden = this.next.hidden = true;
+      this.five = Object.assign(make('a', 'button', 'Five nodes, as in the paper'), { href: '#five-nodes' });
+      this.branch = button('Try it', () => on.branch(this.story.branch), 'main');
+      for (const way of [this.go, this.branch, this.next, this.five]) way.hidden = true;
       const middle = make('div', 'middle');
-      middle.append(this.wrong, this.broken, this.reply, this.said, this.answers, this.stories);
+      middle.append(this.wrong, this.broken, this.reply, this.said, this.answers);
       const ways = make('div', 'ways');
-      ways.append(this.go, this.next);
+      ways.append(this.go, this.branch, this.next, this.five);
       box.append(this.title, middle, ways);
     }
 
     // Finds the words in the lines of a story. The right answer stands first, so the answers are removed from the
     // lines. `place`: where the reader was already; what was asked before is not asked again.
-    begin(lines, { title, ready, goal, levels: offered, choosesLevel, file }, place) {
+    begin(lines, { title, ready, goal, choosesLevel, file }, place, showsMenu) {
       const known = place ? this.all : [];
       this.all = [];
       lines.forEach((line, at) => {
@@ -64,13 +65,8 @@
       // The claims that do not hold.
       this.claims = lines.flatMap((line, at) => (line.holds === false ? [{ at, line }] : []));
       Object.assign(this, { story: title, goal, hint: choosesLevel ? levels.HINT : file ? STUDENT_HINT : HINT, key: '' });
-      const way = (href, text) => {
-        const item = make('li');
-        item.append(Object.assign(make('a', '', text), { href }));
-        return item;
-      };
-      const stories = ready.slice(1).map(({ name, title: text }) => way(`#${name}`, text));
-      this.stories.replaceChildren(...(choosesLevel ? [...levels.list(offered), way('#start', 'all stories')] : offered.length ? [...stories, way('#levels', 'levels to win')] : stories));
+      this.title.hidden = showsMenu;
+      this.five.hidden = !showsMenu || !ready.some(({ name }) => name === 'five-nodes');
     }
 
     say(words) { say(this.wrong, words); }
@@ -108,22 +104,25 @@
       this.key = key;
       const held = this.box.contains(document.activeElement);
       const free = !this.story && !this.all.length;
-      this.title.hidden = free;
       this.title.replaceChildren(...(this.story ? [make('b', '', this.story.title + (this.story.changed ? ', your way' : ''))] : []), this.home());
-      this.stories.hidden = !free;
       // The reader's own commands may have changed the answer: then only the answer of the unchanged story is told.
       const past = this.story?.changed && one?.answers.length && one.answer !== undefined && pos > one.at + 1;
-      say(this.said, past ? `${one.words} The answer was: ${one.answers[0]}.` : one ? one.words : free ? this.hint : '');
+      const words = past ? `${one.words} The answer was: ${one.answers[0]}.` : one ? one.words : free ? this.hint : '';
+      say(this.said, (end && this.goal?.lesson) || words);
       say(this.broken, broken.length ? `✗ ${broken.length > 1 ? `${broken.length} claims do not hold. The last` : 'This claim does not hold'}: ${broken.at(-1).line.words}` : '');
       const [choices, replies] = [this.choices(one), past ? [] : this.replies(one)];
       this.reply.replaceChildren(...(free && !end ? levels.earlier(this.on) : this.goal && !choices.length && !replies.length ? levels.score(this.goal, end, this.on) : replies));
+      const { next, branch } = this.story || {};
       this.answers.replaceChildren(...choices);
-      const { next } = this.story || {};
+      this.branch.hidden = !branch || !end;
+      // While a question is open, the text below the logs is hidden: it could give the answer.
+      document.body.classList.toggle('asks', choices.length > 0);
       this.go.hidden = free || end || Boolean(this.goal);
       this.go.textContent = playing ? 'Pause' : 'Go on';
       // While a question is open, its answers are the main buttons.
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
+      this.next.classList.toggle('main', Boolean(this.goal));
       if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;

@@ -20,7 +20,7 @@ const MOVED: &str = "return new Promise(done => setTimeout(() => {
 
 #[track_caller]
 fn nothing_has_moved(browser: &Browser, since: &str) {
-    for (width, height) in [(390, 740), (1280, 720)] {
+    for (width, height) in [(390, 740), (853, 480), (1280, 720)] {
         browser.size(width, height);
         browser.wait(&format!("innerWidth === {width}"));
         for tab in ["do", "break"] {
@@ -40,6 +40,7 @@ fn nothing_that_can_be_clicked_moves_by_itself() {
     let cable = Cable::to(web.address(1));
     browser.open(&cable.url("/"));
     browser.wait("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
+    click(&browser, "node_2: ");
     nothing_has_moved(&browser, "the first look");
     assert!(browser.value("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
 
@@ -54,11 +55,11 @@ fn nothing_that_can_be_clicked_moves_by_itself() {
     nothing_has_moved(&browser, "three strings");
     for node in [4, 2, 5] {
         lab.kill(node);
-        browser.wait(&format!("document.querySelector('#revive [aria-label=\"revive node_{node}\"]')"));
+        browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
         nothing_has_moved(&browser, "a node is down");
     }
     send(&browser, "waits");
-    browser.wait("document.querySelector('#facts').textContent.includes('no majority')");
+    browser.wait(&says("Only 2 of 5 nodes run: no majority"));
     nothing_has_moved(&browser, "no majority");
     cable.cut();
     browser.wait("!document.querySelector('#alert').hidden");
@@ -217,7 +218,7 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
     browser.wait(answer);
     let node = leader % 3 + 1;
     lab.kill(node);
-    browser.wait(&format!("document.querySelector('#revive [aria-label=\"revive node_{node}\"]')"));
+    browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
     assert_eq!(browser.value(answer), "true");
     assert_eq!(browser.value("Page.missed.isConnected"), "true");
     browser.run("document.querySelector('#live').click()");

@@ -2,22 +2,23 @@
 
 use super::*;
 
-/// What is not whole on the first screen: the ring, and each text and each button of the story.
+/// What is not whole on the first screen: the ring, the log of each node, and each text and each button of the
+/// story.
 const CUT: &str = "(() => {
     const box = (at) => at.getBoundingClientRect();
     const [top, bottom] = [box(document.querySelector('header')).bottom, box(document.querySelector('footer')).top];
     const seen = ({ left, right, ...at }) => left >= 0 && right <= innerWidth && at.top >= top && at.bottom <= bottom;
     const drawn = [...document.querySelectorAll('#ring :is(.disc, .name, .note, .dot)')];
-    const said = [...document.querySelectorAll('#story :is(b, p, a, button)')].filter((at) => at.getClientRects().length);
+    const said = [...document.querySelectorAll('#story :is(b, p, a, button), #logs tbody th')].filter((at) => at.getClientRects().length);
     const cut = [...drawn, ...said].filter((at) => !seen(box(at).toJSON())).map((at) => at.textContent || 'a disc');
-    const boxes = [document.querySelector('#story'), document.querySelector('.middle')];
+    const boxes = [document.querySelector('#story'), document.querySelector('#story .middle')];
     const scroll = boxes.some((at) => at.scrollHeight > at.clientHeight || at.scrollWidth > at.clientWidth);
     const height = Math.max(...drawn.map((at) => box(at).bottom)) - Math.min(...drawn.map((at) => box(at).top));
     return [...cut, ...(scroll ? ['the words scroll'] : []), ...(height < 240 ? [`the ring has ${height} px`] : [])].join();
 })()";
 
 /// Goes on to the next words, or else to the end; a question gets its longest answer. False: the story is at its end.
-const NEXT: &str = "
+pub const NEXT: &str = "
     const answers = [...document.querySelectorAll('#story .buttons button')];
     answers.sort((a, b) => b.textContent.length - a.textContent.length)[0]?.click();
     const { lines } = Page.run.tape;
@@ -32,15 +33,16 @@ fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_stor
     let Some(browser) = Browser::start() else { return };
     let (_client, url) = Client::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
-    browser.wait("document.querySelector('#story li a')");
-    let stories = browser.value("[...document.querySelectorAll('#story li a')].map((at) => at.hash).join(' ')");
-    assert!(stories.contains("#figure8"));
+    browser.wait("document.querySelector('#menu a')");
+    let stories =
+        browser.value("[...document.querySelectorAll('#menu a, .ways [href]')].map((at) => at.hash).join(' ')");
+    assert!(stories.contains("#figure8") && stories.contains("#gone") && stories.contains("#five-nodes"));
     for (width, height) in [(853, 480), (1024, 576), (1280, 720)] {
         browser.size(width, height);
-        for story in ["#start"].into_iter().chain(stories.split(' ')) {
-            browser.open("about:blank");
-            browser.open(&url.replace("#start", story));
-            browser.wait("document.querySelector('#ring .node')");
+        for story in stories.split(' ').chain(["#levels", "#start"]) {
+            // The page replaces the first line of the tape when it has played the story.
+            browser.run(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
+            browser.wait("Page.run.tape.lines[0] !== Page.first");
             for stop in 0.. {
                 assert_eq!(browser.value(CUT), "", "{story}, stop {stop}, at {width} x {height}");
                 if browser.run(NEXT) == "false" {
@@ -48,6 +50,13 @@ fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_stor
                 }
             }
         }
+    }
+    // 1280 x 720 at 200 %: the log of node_5 is the one that matters.
+    browser.size(640, 360);
+    browser.run("location.hash = '#figure8'");
+    browser.wait("Page.run.state().nodes.length === 5");
+    while browser.run(NEXT) == "true" {
+        assert!(!browser.value(CUT).contains("node_"), "{}", browser.value(CUT));
     }
     is_clean(&browser);
 }

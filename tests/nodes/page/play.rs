@@ -10,6 +10,8 @@ const PAGE_DOWN: &str = "\u{e00f}";
 /// The words above the ring.
 pub const STORY: &str = "document.querySelector('#story').innerText";
 
+const MENU: &str = "document.querySelector('#menu').innerText";
+
 /// The page of `client play`, with this story on it.
 fn open_story(browser: &Browser, story: &str) -> Client {
     let (client, url) = Client::start(&["play", "--http-base", &free_port().to_string()]);
@@ -57,8 +59,14 @@ fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
     let _client = open_story(&browser, "#start");
     assert!(browser.value(STORY).contains("Nothing moves unless you move it."));
     assert_eq!(browser.value("document.querySelector('#other').hidden"), "true", "there is no run to go back to");
+    for words in ["Figure 8", "Lost request", "Two of five", "Make a node delete an entry", "Find the bug"] {
+        assert!(browser.value(MENU).contains(words), "{words}");
+    }
     click(&browser, "node_1: follower");
     browser.wait(&signs("??"));
+    assert_eq!(browser.value("document.querySelector('#menu').checkVisibility()"), "false");
+    let arrows = "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
+    assert_eq!(browser.value(arrows), "0,0");
     click(&browser, "node_1 to node_2");
     browser.wait(&signs("?✓"));
     assert_eq!(browser.value("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
@@ -66,6 +74,7 @@ fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
     browser.wait(&signs("++"));
+    assert_eq!(browser.value(arrows), "2,0", "a message that waits is not drawn as lost");
     assert!(browser.value("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
     // A link to this moment leaves out what comes later.
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
@@ -167,6 +176,11 @@ fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins
     let kept = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
     assert_eq!(browser.value(kept), "3,3,3,3");
     assert!(browser.value(STORY).contains("Next: "));
+    click(&browser, "Try it");
+    browser.wait(&format!("{STORY}.includes('(e) The entry of term 4 reached a majority')"));
+    assert_eq!(browser.value(kept), "2,2,2,3");
+    browser.run("history.back()");
+    browser.wait(&format!("location.hash === '#figure8' && {kept} === '3,3,3,3'"));
     // A finger needs 24 px.
     click(&browser, "node_5: leader");
     browser.wait("document.querySelector('.touch')?.getBoundingClientRect().width >= 24");
@@ -194,6 +208,56 @@ fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins
 
 #[test]
 #[ignore = "long"]
+fn the_exercises_of_the_course_stop_where_it_asks_for_a_screenshot() {
+    let Some(browser) = Browser::start() else { return };
+    let _client = open_story(&browser, "#start");
+    // Each node: its role and term, and its strings. Those that are not committed are in brackets.
+    let logs = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
+        ...[...row.querySelectorAll('.string')].map(at => at.matches('.solid *') ? at.innerText : `[${at.innerText}]`)].join(' ')).join(', ')";
+    let all = |nodes: [&str; 5], strings: &str| nodes.map(|node| format!("{node} {strings}")).join(", ");
+    for (story, screenshots) in [
+        (
+            "Lost request",
+            [
+                "L t1 one [two], F t1 one, F t1 one, F t1 one, F t1 one".to_string(),
+                all(["F t2", "L t2", "F t2", "F t2", "F t2"], "one three"),
+            ],
+        ),
+        (
+            "Two of five",
+            [
+                all(["× t1", "× t1", "× t1", "C t4", "F t4"], "with a majority"),
+                all(["F t5", "F t5", "F t5", "L t5", "F t5"], "with a majority"),
+            ],
+        ),
+    ] {
+        click(&browser, story);
+        browser.wait(&format!("{STORY}.startsWith('{story}')"));
+        for (which, shown) in ["first", "second"].into_iter().zip(screenshots) {
+            while !browser.value(STORY).contains(&format!("its {which} screenshot")) {
+                assert_eq!(browser.run(super::hall::NEXT), "true", "{story} ends before its {which} screenshot");
+            }
+            assert_eq!(browser.value(logs), shown);
+        }
+        click(&browser, "all stories");
+    }
+
+    // Question 2 by hand.
+    click(&browser, "Five nodes, as in the paper");
+    browser.wait("Page.run.state().nodes.length === 5");
+    for name in ["node_1: follower", "All messages arrive", "Append"] {
+        click(&browser, name);
+    }
+    browser.wait(&signs("++++"));
+    for name in ["All are lost", "breaks it", "node_1: leader"] {
+        click(&browser, name);
+    }
+    browser.wait(&format!("{logs} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}", signs("")));
+    is_clean(&browser);
+}
+
+#[test]
+#[ignore = "long"]
 fn the_judge_waits_until_the_reader_asks_and_then_shows_the_lines() {
     let Some(browser) = Browser::start() else { return };
     let _client = open_story(&browser, "#wrong-1");
@@ -215,7 +279,7 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
     let Some(browser) = Browser::start() else { return };
     let _client = open_story(&browser, "#levels");
     let verdict = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
-    click(&browser, "Twins");
+    click(&browser, "4. Twins");
     browser.wait(&format!("{STORY}.includes('Give one term two leaders')"));
     assert_eq!(browser.value(verdict), "false", "the judge would name the broken rule");
     // The number is no help before the goal is reached.
@@ -224,9 +288,12 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
         click(&browser, &format!("{node}: follower"));
     }
     browser.wait(&format!("{STORY}.includes('3 moves so far.')"));
+    let lesson = format!("{STORY}.includes('The bug: a node votes twice in one term.')");
+    assert_eq!(browser.value(&lesson), "false");
     click(&browser, "All messages arrive");
     browser.wait(&format!("/Done with .* moves. It can be done with 6./.test({STORY})"));
     browser.wait(verdict);
+    browser.wait(&lesson);
     is_readable(&browser);
     click(&browser, "Copy the link");
     browser.wait(&format!("{STORY}.includes('#story._23.Twins')"));
@@ -240,8 +307,9 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
     click(&browser, "Start again");
     browser.wait(&format!("!{STORY}.includes('so far') && {STORY}.includes('Give one term two leaders')"));
     click(&browser, "all levels");
-    browser.wait(&format!("/Twins ✓ \\d+ moves/.test({STORY})"));
-    assert_eq!(browser.value(&format!("{STORY}.match(/✓/g).length")), "1");
+    browser.wait(&format!("/Twins ✓ \\d+ moves/.test({MENU})"));
+    assert_eq!(browser.value(&format!("{MENU}.match(/✓/g).length")), "1");
+    assert!(browser.value(MENU).starts_with("Solve a level"));
     is_readable(&browser);
     is_clean(&browser);
 }

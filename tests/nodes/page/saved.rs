@@ -107,8 +107,7 @@ fn a_page_that_knows_nothing_yet_draws_nothing_wrong() {
         assert_eq!(browser.value("document.querySelectorAll('#ladder thead .lane:not(.web)').length"), nodes);
         if nodes == "2" {
             // Node 2 may lead, and may run: no line of its own has come.
-            let facts = browser.value("document.querySelector('#facts dl').innerText");
-            assert!(!["none", "nothing", "no majority"].iter().any(|claim| facts.contains(claim)), "{facts}");
+            browser.wait(&says("Waiting for the first lines"));
             assert_eq!(browser.value("document.querySelectorAll('#logs .badge')[1].innerText"), "?");
         }
     }
@@ -130,6 +129,7 @@ fn two_votes_in_a_term_make_the_page_red_and_both_lines_are_in_the_ladder() {
     let (_replay, url) = Client::replay(&log);
     browser.open(&url);
     browser.wait("document.querySelector('#verdict').className.includes('bad')");
+    browser.wait(&says("node_2 counted 2 of 3 votes"));
     // It shows the place by itself.
     browser.wait("document.querySelector('#ladder tr.broken.focus')");
     let shown = browser.value("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
@@ -160,8 +160,7 @@ fn a_run_of_five_nodes_fits_a_laptop_and_its_lines_are_shown_and_explained_as_th
     for (width, height) in [(1366, 625), (1280, 577), (1024, 650), (390, 740)] {
         browser.size(width, height);
         browser.wait(&format!("innerHeight === {height}"));
-        let hidden =
-            "[...document.querySelectorAll('#now, #facts, #logs')].filter(box => box.scrollHeight > box.clientHeight)";
+        let hidden = "[...document.querySelectorAll('#now, #caption .middle, #logs')].filter(box => box.scrollHeight > box.clientHeight)";
         browser.wait(&format!("{hidden}.length === 0"));
     }
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.includes('x  x')))");

@@ -1,0 +1,123 @@
+// Finds the last event of a run, and names it in a sentence. steps.js has its steps.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { fold, sentences } = Page;
+  const { clipped, isNetworkFault, names, stopped } = sentences;
+  /**
+   * @typedef {any} Line see client/page/line.rs
+   * @typedef {any} State see fold.js
+   * @typedef {{lines: Line[], stateAt: (pos: number) => State}} Tape
+   * @typedef {'election' | 'candidates' | 'string' | 'truncate' | 'crash' | 'start' | 'fault'} Kind
+   *
+   * `line`: the line that makes it an event. `words(state)`: its sentence.
+   * @typedef {{kind: Kind, line: Line, words: (state: State) => string}} RunEvent
+   */
+  // The lines of one election are at most this many positions apart.
+  const NEAR = 1000;
+  // `client split-vote` heals the network right after the split vote. For this many milliseconds that is no event.
+  const CLEANUP = 2000;
+
+  const near = (/** @type {Line[]} */ lines, /** @type {number} */ pos) => lines.slice(Math.max(0, pos - NEAR), pos + 1);
+  const isElected = (/** @type {Line} */ line) => line.kind === 'state' && line.role === 'LEADER';
+
+  /**
+   * The kind of event that the line at `pos` is, or null.
+   * @param {Line[]} lines
+   * @param {number} pos
+   * @param {State} state at the moment that is shown
+   * @returns {Kind | null}
+   */
+  function kindOf(lines, pos, state) {
+    const line = lines[pos];
+    if (stopped(line)) {
+      // Several lines report the same crash. The first one counts.
+      const node = state.nodes[stopped(line) - 1];
+      return !node.up && node.downAt === line.at ? 'crash' : null;
+    }
+    switch (line.kind) {
+      case 'state': return isElected(line) ? 'election' : null;
+      case 'voteSelf': return near(lines, pos).some((one) => one.role === 'LEADER' && one.term >= line.term) ? null : 'candidates';
+      case 'append': return line.client ? 'string' : null;
+      case 'commit': return line.role === 'LEADER' && line.end.includes('"') ? 'string' : null;
+      case 'send': case 'passes': case 'took': return state.student && line.words ? 'string' : null;
+      case 'truncate': return 'truncate';
+      case 'start': return 'start';
+      case 'fault': return isNetworkFault(line) || (line.does === 'pause' && line.by) ? 'fault' : null;
+      default: return null;
+    }
+  }
+
+  /** @param {Line} line @param {State} state */
+  function ofString(line, state) {
+    if (state.student) {
+      const send = state.sends.findLast((/** @type {any} */ one) => one.words === line.words);
+      const count = Object.values(send?.signs || {}).filter(Boolean).length;
+      const answer = send?.state === 'ok' ? 'The client got True.' : send?.state === 'failed' ? 'The client did not get True.' : 'The client waits.';
+      return `${clipped(line.words)} has reached ${count} of ${state.nodes.length} nodes. ${answer}`;
+    }
+    const { count, size, needs, committed } = fold.copies(state, line.last.i, line.last.t);
+    if (committed) return `${clipped(line.end)} is committed: ${count} of ${size} nodes have it.`;
+    return `${clipped(line.end)} is not committed: it is on ${count} of ${size} nodes${count < needs ? `, and needs ${needs}` : ''}.`;
+  }
+
+  /**
+   * The sentence of an event, as a function of the state: a string is committed later, for example.
+   * @param {Kind} kind
+   * @param {Tape} tape
+   * @param {number} pos
+   * @returns {(state: State) => string}
+   */
+  function wordsOf(kind, tape, pos) {
+    const line = tape.lines[pos];
+    const node = `node_${stopped(line) || line.node}`;
+    const sameTerm = near(tape.lines, pos).filter((one) => one.term === line.term);
+    const withTrouble = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.trouble(state)}`;
+    const withStatus = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.status(state)}`;
+    switch (kind) {
+      case 'election': {
+        const voters = sameTerm.filter((one) => one.kind === 'granted' && !one.pre && one.peer === line.node).map((one) => one.node);
+        const votes = voters.length ? `, with its own vote and ${voters.length > 1 ? 'those' : 'that'} of ${names(voters)}` : '';
+        return withTrouble(`${node} was elected leader of term ${line.term}${votes}.`);
+      }
+      case 'candidates': {
+        const candidates = new Set(sameTerm.filter((one) => one.kind === 'voteSelf').map((one) => one.node));
+        if (candidates.size === 1) return withTrouble(`${node} started an election in term ${line.term}, but has no majority.`);
+        return withTrouble(`Split vote in term ${line.term}: ${names([...candidates])} each voted for itself, and none has a majority.`);
+      }
+      case 'string': return (state) => withTrouble(ofString(line, state))(state);
+      case 'truncate': {
+        const holder = tape.stateAt(pos).nodes[line.node - 1];
+        const { first, last } = line;
+        const string = holder.cells.slice(Math.max(0, first.i - holder.first)).find((/** @type {any} */ cell) => cell.w.includes('"'));
+        const what = first.i < last.i ? `${last.i - first.i + 1} entries` : string ? clipped(string.w) : 'an entry';
+        return withTrouble(`${node} removed ${what} from its log: the new leader has another entry at index ${first.i}.`);
+      }
+      case 'crash': return withStatus(fold.leader(tape.stateAt(pos))?.id === stopped(line) ? `The leader, ${node}, stopped.` : `${node} stopped.`);
+      case 'start': return withStatus(`${node} started.`);
+      default: return (state) => withStatus(isNetworkFault(line) ? sentences.network(state) : sentences.ofLine(line, state))(state);
+    }
+  }
+
+  /**
+   * The last event in the first `count` lines.
+   * @param {Tape} tape
+   * @param {number} count
+   * @param {State} state after these lines
+   * @returns {RunEvent | null}
+   */
+  function lastEvent(tape, count, state) {
+    const { lines } = tape;
+    /** @type {(kind: Kind, pos: number) => RunEvent} */
+    const event = (kind, pos) => ({ kind, line: lines[pos], words: wordsOf(kind, tape, pos) });
+    let fault = -1;
+    for (let pos = count - 1; pos >= 0 && (fault < 0 || lines[fault].at - lines[pos].at < CLEANUP); pos--) {
+      const kind = kindOf(lines, pos, state);
+      if (kind === 'fault') fault = Math.max(fault, pos);
+      else if (kind && (fault < 0 || kind === 'candidates')) return event(kind, pos);
+      else if (kind) break;
+    }
+    return fault < 0 ? null : event('fault', fault);
+  }
+
+  Object.assign(Page, { isElected, lastEvent });
+})();

@@ -1,0 +1,224 @@
+// The steps of an event (events.js): the few lines that explain it, each with a sentence.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { fold, isElected, sentences } = Page;
+  const { did, isNetworkFault, names, stopped } = sentences;
+  /**
+   * @typedef {any} Line see client/page/line.rs
+   * @typedef {{lines: Line[], head: any, stateAt: (pos: number) => any, posOf: (line: Line) => number}} Tape
+   * @typedef {{line: Line, words: string}} Step
+   *
+   * The line of an event, and the lines before and after it.
+   * @typedef {{tape: Tape, line: Line, before: Line[], after: Line[]}} Place
+   * A line gets its usual sentence. A step brings its own.
+   * @typedef {Line | Step | undefined | false} Found
+   */
+  // How many lines before and after an event are searched.
+  const FAR = 20000;
+  // The most faults and starts in one event.
+  const MAX_CHANGES = 6;
+  // Lines within this many milliseconds belong together: the faults of one partition, for example.
+  const TOGETHER = 500;
+  // The other nodes react to a line within this many milliseconds, if they do.
+  const REACTION = 2000;
+
+  /**
+   * The lines after the last one that fits. If none fits, all.
+   * @param {Line[]} lines
+   * @param {(line: Line) => boolean} fits
+   */
+  const since = (lines, fits) => lines.slice(lines.map(fits).lastIndexOf(true) + 1);
+  /** @type {(lines: Line[], fits: (line: Line) => boolean) => Line} */
+  const last = (lines, fits) => lines.filter(fits).at(-1);
+  const covers = (/** @type {Line} */ line, /** @type {number} */ i) => line.first.i <= i && i <= line.last.i;
+  const isVote = (/** @type {Line} */ line) => (line.kind === 'granted' || line.kind === 'denied') && !line.pre;
+  const isLeaderAppend = (/** @type {Line} */ line) => line.kind === 'append' && !line.source;
+
+  /**
+   * The first line of each node.
+   * @param {Line[]} lines
+   */
+  const firstOfEach = (lines) => [...new Set(lines.map(({ node }) => node))].map((node) => lines.find((line) => line.node === node));
+
+  /**
+   * The last crashes, starts and faults among these lines.
+   * @param {Tape} tape
+   * @param {Line[]} lines
+   * @returns {Found[]}
+   */
+  function changes(tape, lines) {
+    const faults = lines.filter(isNetworkFault);
+    const lastFaults = new Set(faults.filter((line, n) => !faults[n + 1] || faults[n + 1].at - line.at > TOGETHER));
+    const isChange = (/** @type {Line} */ line) => line.kind === 'start' || lastFaults.has(line) || stopped(line) || (line.does === 'pause' && line.by);
+    return lines.filter(isChange).slice(-10 * MAX_CHANGES).flatMap((line) => {
+      const before = tape.stateAt(tape.posOf(line));
+      const id = stopped(line);
+      if (id) return before.nodes[id - 1].up ? [{ line, words: `${fold.leader(before)?.id === id ? `The leader, node_${id},` : `node_${id}`} stopped.` }] : [];
+      return [line];
+    }).slice(-MAX_CHANGES);
+  }
+
+  /**
+   * The candidates of a term and the votes for them.
+   * @param {Line[]} lines
+   * @param {number} term
+   */
+  function votes(lines, term) {
+    const own = lines.filter((line) => line.kind === 'voteSelf' && line.term === term);
+    const from = lines.indexOf(own[0]);
+    // A student's voter shows the term of its last vote, so the term of the line does not count.
+    const next = lines.findIndex((line, n) => n > from && line.kind === 'voteSelf' && line.term > term);
+    return own.length ? [...own, ...lines.slice(from, next < 0 ? undefined : next).filter(isVote).slice(0, 12)] : [];
+  }
+
+  /**
+   * A term without a winner.
+   * @param {Line[]} lines
+   * @param {number} term
+   * @returns {Found[]}
+   */
+  function failed(lines, term) {
+    const all = votes(lines, term);
+    const candidates = all.filter((line) => line.kind === 'voteSelf').map(({ node }) => node);
+    const line = all.reduce((a, b) => (b.n > a.n ? b : a));
+    const words = candidates.length > 1 ? 'A split vote: a node has one vote per term, so no candidate has a majority.' : `${names(candidates)} has no majority.`;
+    // In a split vote each candidate refuses all others. One refusal shows why.
+    const denied = all.find((one) => one.kind === 'denied');
+    return [...all.filter((one) => one.kind !== 'denied' || one === denied), { line, words: `${words} Term ${term} has no leader.` }];
+  }
+
+  /**
+   * The lines since this node last heard a leader, or was one.
+   * @param {Line[]} lines
+   * @param {Line} line of the node, in a later term
+   */
+  const withoutLeader = (lines, { node, term }) => since(lines, (one) => one.node === node && one.kind.startsWith('beat') && one.term < term);
+
+  /**
+   * How an entry is copied and committed.
+   * @param {Line} written the leader's APPEND line
+   * @param {Line[]} lines those after it
+   * @returns {Found[]}
+   */
+  function replication({ last: { i, t } }, lines) {
+    const replaced = lines.findIndex((line) => isLeaderAppend(line) && covers(line, i));
+    const about = (replaced < 0 ? lines : lines.slice(0, replaced)).filter((line) => line.first && covers(line, i) && line.last.t >= t);
+    return [
+      ...firstOfEach(about.filter((line) => line.kind === 'append')),
+      about.find((line) => line.kind === 'replicated' && line.copies > line.size / 2),
+      ...firstOfEach(about.filter((line) => line.kind === 'commit')),
+    ];
+  }
+
+  /** @type {Record<string, (place: Place) => Found[]>} */
+  const STEPS = {
+    election({ tape, line, before, after }) {
+      const lines = withoutLeader(since(before, isElected), line);
+      const own = lines.filter((one) => one.node === line.node);
+      const stood = last(own, (one) => one.kind === 'voteSelf');
+      const asked = last(own, (one) => one.role === 'PRE-CAND' && (one.kind === 'state' || one.kind === 'askedAgain'));
+      const promises = asked && stood ? lines.filter((one) => one.kind === 'granted' && one.pre && one.peer === line.node && one.n > asked.n && one.n < stood.n) : [];
+      const earlier = last(lines, (one) => one.kind === 'voteSelf' && one.term < line.term);
+      const written = after.find((one) => isLeaderAppend(one) && one.node === line.node && one.term === line.term);
+      const copied = written ? replication(written, after.slice(after.indexOf(written) + 1)).filter(Boolean) : [];
+      const committed = copied.find((one) => one.kind === 'commit' && one.node === line.node);
+      const soon = after.filter((one) => one.at - line.at < TOGETHER);
+      const beats = tape.head.student ? firstOfEach(soon.filter((one) => one.kind.startsWith('beat'))) : [];
+      return [
+        ...changes(tape, lines), ...(earlier ? failed(lines, earlier.term) : []), asked, ...promises, ...votes(lines, line.term),
+        last(own, (one) => one.kind === 'received' && !one.pre), line, written, ...copied.filter((one) => one.n <= committed?.n), ...beats,
+      ];
+    },
+
+    candidates({ tape, line, before, after }) {
+      const lines = withoutLeader(since(before, isElected), line);
+      return [...changes(tape, lines), ...failed([...lines, line, ...after.filter((one) => one.at - line.at < REACTION)], line.term)];
+    },
+
+    string({ tape, line, before, after }) {
+      const all = [...before, line, ...after];
+      if (tape.head.student) {
+        const same = (/** @type {Line} */ one) => one.words === line.words;
+        const asked = last([...before, line], (one) => same(one) && one.state === 'asked');
+        const lines = all.filter((one) => same(one) && one.n >= (asked?.n ?? 0));
+        return lines.slice(0, lines.findIndex((one) => one.kind === 'send' && one.state !== 'asked') + 1 || 12);
+      }
+      const { i, t } = line.last;
+      const written = all.find((one) => isLeaderAppend(one) && covers(one, i) && one.term === t);
+      if (!written) return [line];
+      const later = all.slice(all.indexOf(written) + 1);
+      const copied = replication(written, later).filter(Boolean);
+      const asked = written.causes.find((/** @type {Line} */ one) => one.kind === 'send');
+      const committed = copied.find((one) => one.kind === 'commit');
+      const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
+      const missing = !committed && { line: all.at(-1), words: `It is not committed. ${sentences.trouble(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` };
+      return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
+    },
+
+    truncate({ tape, line, before, after }) {
+      const { i, t } = line.first;
+      const lost = last(before, (one) => isLeaderAppend(one) && covers(one, i) && one.term === t);
+      const lines = before.filter((one) => one.n > (lost?.n ?? 0));
+      const wins = last(lines, (one) => isLeaderAppend(one) && covers(one, i));
+      // The fault that kept the entry from the others may have come before the entry.
+      const earlier = lost ? changes(tape, before.filter((one) => one.n < lost.n && lost.at - one.at < 20000 && one.kind !== 'start')).slice(-1) : [];
+      return [
+        ...earlier, lost, ...changes(tape, lines), last(lines, (one) => isElected(one) && one.n < (wins || line).n), wins,
+        last(lines, (one) => one.kind === 'term' && one.node === line.node), line,
+        ...firstOfEach(after.filter((one) => one.kind === 'append' && one.node === line.node)),
+      ];
+    },
+
+    crash({ tape, line, after }) {
+      const id = stopped(line);
+      const lost = firstOfEach(after.filter((one) => one.kind === 'peer' && one.peer === id && one.state !== 'connected' && one.at - line.at < REACTION));
+      const end = lost.at(-1) || line;
+      const state = tape.stateAt(tape.posOf(end) + 1);
+      const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
+      return [
+        ...changes(tape, [line]), ...lost,
+        wasLeader && { line: end, words: 'The others get no more heartbeats, so their election timers run down.' },
+        { line: end, words: sentences.trouble(state) || `${sentences.status(state)} The nodes that run are still a majority.` },
+      ];
+    },
+
+    start({ line, after }) {
+      const own = after.filter((one) => one.node === line.node);
+      const heard = own.find((one) => one.kind === 'beatHeard');
+      const then = own.filter((one) => heard && one.at - heard.at < TOGETHER);
+      return [line, heard, ...['term', 'append', 'commit'].map((kind) => last(then, (one) => one.kind === kind))];
+    },
+
+    fault: ({ tape, line }) => [line, { line, words: sentences.status(tape.stateAt(tape.posOf(line) + 1)) }],
+  };
+
+  /**
+   * @param {Tape} tape
+   * @param {{kind: string, line: Line}} event
+   * @returns {Step[]} in the order of the tape. The first one shows the moment before the event.
+   */
+  function stepsOf(tape, { kind, line }) {
+    const { lines } = tape;
+    const pos = tape.posOf(line);
+    const place = { tape, line, before: lines.slice(Math.max(0, pos - FAR), pos), after: lines.slice(pos + 1, pos + FAR) };
+    const found = [...new Set(STEPS[kind](place))].filter(Boolean).map((one) => (one.line ? one : { line: one }));
+    found.sort((a, b) => a.line.n - b.line.n);
+    /** @type {Step[]} */
+    const steps = [];
+    /** @type {number[]} */
+    let nodes = [];
+    found.forEach((step, n) => {
+      nodes.push(step.line.node);
+      // Nodes that do the same one after the other share a step.
+      const next = found[n + 1];
+      if (!step.words && next && !next.words && did(step.line) && did(step.line) === did(next.line)) return;
+      steps.push({ line: step.line, words: step.words ?? sentences.ofLine(step.line, tape.stateAt(tape.posOf(step.line) + 1), nodes) });
+      nodes = [];
+    });
+    const first = tape.posOf(found[0].line);
+    const status = first > 0 && sentences.status(tape.stateAt(first));
+    return [...(status ? [{ line: lines[first - 1], words: `Before: ${status}` }] : []), ...steps.filter(({ words }) => words)];
+  }
+
+  Object.assign(Page, { stepsOf });
+})();

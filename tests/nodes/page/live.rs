@@ -1,0 +1,175 @@
+//! The sentence on top of a run, "See it again, slowly", and the buttons of the selected node.
+
+use std::io::Write;
+
+use super::*;
+
+const ESCAPE: &str = "\u{e00c}";
+
+/// The sentences of all steps of the last event, one per line. It goes through them with the arrow key.
+fn steps(browser: &Browser) -> String {
+    click(browser, "See it again, slowly");
+    click(browser, "Pause");
+    browser.run("while (Page.run.walkthrough.at > 0) Page.run.step(-1)");
+    let count: usize = browser.value("Page.run.walkthrough.steps.length").parse().unwrap();
+    let mut all = String::new();
+    for step in 1..=count {
+        browser.wait(&says(&format!("{step}/{count} ")));
+        all += &browser.value("document.querySelector('#caption .words').textContent + '\\n'");
+        browser.press(RIGHT);
+    }
+    browser.wait("!Page.run.walkthrough.isOpen && Page.run.view.pos === null");
+    all
+}
+
+#[track_caller]
+fn has_in_order(text: &str, parts: &[&str]) {
+    let mut rest = text;
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} at its place in\n{text}")).1;
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
+    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    let old = leader(&browser);
+    click(&browser, &format!("node_{old}: leader"));
+    is_readable(&browser);
+    click(&browser, "Stop");
+    browser.wait(&says(&format!("The leader, node_{old}, stopped. There is no leader.")));
+    browser.wait(&says("was elected leader"));
+    browser.wait("Page.fold.leader(Page.run.state()).commit > 1");
+    let new = leader(&browser);
+    let voter = 6 - old - new;
+    has_in_order(
+        &steps(&browser),
+        &[
+            &format!("Before: node_{old} leads term"),
+            &format!("The leader, node_{old}, stopped."),
+            &format!("node_{new} got no heartbeat"),
+            &format!("node_{voter} voted for node_{new}."),
+            "2 of 3 votes: a majority",
+            &format!("node_{new} became the leader"),
+            "committed the empty entry",
+        ],
+    );
+
+    // It goes on by itself, with the signs of Play on its messages, and then the page is live again.
+    send(&browser, "SET 7");
+    browser.wait(&says("\"SET 7\" is committed: 2 of 3 nodes have it."));
+    browser.wait("[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2");
+    click(&browser, "See it again, slowly");
+    browser.wait("document.querySelector('.flight')?.textContent === '+'");
+    browser.wait(&says("committed \"SET 7\"."));
+    browser.wait(&format!("Page.run.view.pos === null && {}", says("is committed: 2 of 3")));
+
+    // With the keyboard: Enter leads from the node to its buttons, and Escape back.
+    lab.kill(old);
+    lab.start_node(old);
+    browser.wait(&says(&format!("node_{old} started.")));
+    let node = format!("document.querySelector('[data-node=\"{old}\"]')");
+    browser.run(&format!("{node}.focus()"));
+    browser.press(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
+    browser.wait(&says(&format!("node_{old} is cut off from the others.")));
+    assert_eq!(browser.value("document.activeElement.textContent"), "Reconnect");
+    browser.press(ENTER);
+    browser.wait(&says("All links work."));
+    browser.press(ESCAPE);
+    browser.wait(&format!("document.activeElement === {node} && document.querySelector('#selection').hidden"));
+    is_clean(&browser);
+}
+
+/// The logs come from stories, so they are the same each time.
+#[test]
+#[ignore = "long"]
+fn a_replay_names_its_last_event_and_has_its_steps() {
+    let Some(browser) = Browser::start() else { return };
+    let folder = TempDir::new();
+    let led = "lab 3\ntimer 1\ndeliver\n";
+    let split = "lab 3 pre-vote=off\ntimer 1\ndeliver\npartition 1 | 2 3\ntimer 2\ntimer 3\ndeliver\n";
+    let split_steps = [
+        "node_1 is cut off",
+        "node_2 and node_3 started elections in term 2. Each voted for itself.",
+        "did not vote",
+        "A split vote",
+    ];
+    for (story, sentence, parts) in [
+        (format!("{led}crash 1\nrun 1s"), "The leader, node_1, stopped.", &["Before: node_1 leads", "timers"][..]),
+        (format!("{led}crash 3\nrun 1s"), "node_3 stopped. node_1 leads term 1.", &["still a majority"]),
+        (split.to_string(), "Split vote in term 2: node_2 and node_3", &split_steps),
+        (
+            format!("{split}timer 3\ndeliver"),
+            "node_3 was elected leader of term 3, with its own vote and that of node_2.",
+            &[&split_steps[..], &["node_2 voted for node_3", "node_3 became the leader of term 3"]].concat(),
+        ),
+        (
+            format!("{led}crash 2 3\nappend 1 \"a\"\ndeliver"),
+            "\"a\" is not committed: it is on 1 of 3 nodes, and needs 2.",
+            &["node_1 wrote \"a\"", "It is not committed. Only 1 of 3"],
+        ),
+        (
+            format!("{led}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
+            "node_1 removed \"a\" from its log",
+            &["node_1 wrote \"a\"", "node_2 became the leader", "All links work", "node_1 removed", "node_1 copied"],
+        ),
+    ] {
+        let log = folder.path().join("run.log");
+        let mut play = Command::new(program("client"));
+        let play = play.args(["play", "-"]).stdin(Stdio::piped()).stdout(fs::File::create(&log).unwrap());
+        let mut play = play.spawn().unwrap();
+        play.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
+        assert!(play.wait().unwrap().success(), "{story}");
+        let (_replay, url) = Client::replay(&log);
+        browser.open(&url);
+        browser.wait(&says(sentence));
+        has_in_order(&steps(&browser), parts);
+    }
+
+    let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
+    assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader takes"));
+    // Heartbeats do not split the fold of a busy run.
+    browser.run(
+        "Page.busy = new Page.Tape();
+         const id = { i: 1, t: 1 };
+         Page.busy.add(Array.from({ length: 5000 }, (_, at) => ({ at, node: 1, term: 1, role: 'LEADER', first: id, last: id,
+             kind: at % 50 ? 'replicated' : 'beatSent', peer: 2 })))",
+    );
+    assert_eq!(browser.value("Page.busy.rows.filter(row => row.a > 110).length"), "0");
+    is_clean(&browser);
+}
+
+#[test]
+#[ignore = "long"]
+fn the_time_since_a_crash_does_not_begin_when_the_page_opens() {
+    let Some((mut lab, web, browser)) = open_page() else { return };
+    (1..=3).for_each(|node| lab.kill(node));
+    let seconds = "Number(/down ([\\d.]+) s/.exec(document.querySelector('[data-node=\"3\"]').ariaLabel)[1])";
+    browser.wait(&format!("{seconds} >= 4"));
+    browser.open("about:blank");
+    browser.open(&web.url(1, "/"));
+    browser.wait(&says("No node runs."));
+    assert_eq!(browser.value(&format!("{seconds} >= 3.5")), "true");
+}
+
+/// `:has()` made the browser match every element again at each change: 400 ms of each second on a slow machine.
+#[test]
+#[ignore = "long"]
+fn an_idle_page_changes_only_the_timers_of_its_nodes() {
+    let Some(browser) = Browser::start() else { return };
+    // Without heartbeats no line comes.
+    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
+    let web = Web::start(&lab, &[]);
+    browser.open(&web.url(1, "/"));
+    browser.wait("Page.run.state().nodes.every(n => Object.values(n.peers).join() === 'connected,connected')");
+    let changed = "return new Promise(done => {
+        const changed = [];
+        new MutationObserver(all => {
+            changed.push(...all.map(({ target }) => target.getAttribute('class') || target.id || target.tagName));
+            if (changed.length > 60) done([...new Set(changed)].filter(name => !/^(timer|risk)$/.test(name)).join());
+        }).observe(document.querySelector('#left'), { subtree: true, childList: true, attributes: true });
+    })";
+    assert_eq!(browser.run(changed), "");
+    assert!(!include_str!("../../../client/page/browser/page.css").contains(":has("));
+}
