@@ -32,7 +32,7 @@
     if (stopped(line)) {
       // Several lines report the same crash. The first one counts.
       const node = state.nodes[stopped(line) - 1];
-      return !node.up && node.downAt === line.at ? 'crash' : null;
+      return !node.up && node.downLine === line ? 'crash' : null;
     }
     switch (line.kind) {
       case 'state': return isElected(line) ? 'election' : null;

@@ -17,7 +17,7 @@
 
   function fresh(id) {
     return {
-      id, known: false, term: 0, role: 'FOLLOWER', since: 0, leader: 0, votes: 0, up: true, downAt: 0, downWhy: '', returns: false,
+      id, known: false, term: 0, role: 'FOLLOWER', since: 0, leader: 0, votes: 0, up: true, downLine: null, downWhy: '', returns: false,
       heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
@@ -99,12 +99,13 @@
     node.first = Math.max(node.first, through + 1);
   }
 
-  function fault(node, { at, words, does, peers, by }) {
+  function fault(node, line) {
+    const { at, words, does, peers, by } = line;
     if (does === 'cut') for (const peer of peers) node.cut[peer] = (node.cut[peer] || by) === by ? by : 'both';
     else if (does === 'delay' || does === 'loss') node[does][peers[0]] = by;
     else if (does === 'heal') Object.assign(node, { cut: {}, delay: {}, loss: {} });
     else if (does === 'pause') node.pausedUntil = at + by;
-    else if (does === 'crash') Object.assign(node, { up: false, downAt: at, downWhy: `a fault ended it: ${words}`, returns: by });
+    else if (does === 'crash') Object.assign(node, { up: false, downLine: line, downWhy: `a fault ended it: ${words}`, returns: by });
   }
 
   // A client wants this string to be appended.
@@ -175,7 +176,7 @@
       const peer = of(state, line.peer);
       if (line.state === 'connected' || !peer.up || !line.down) return;
       // Nobody listens at the address of that node any more. (In a live run the web server notices this sooner.)
-      Object.assign(peer, { up: false, downAt: line.at, downWhy: `${line.why} (says node_${node.id})` });
+      Object.assign(peer, { up: false, downLine: line, downWhy: `${line.why} (says node_${node.id})` });
     },
     fault: (state, node, line) => fault(node, line),
   };
@@ -186,7 +187,7 @@
       node.heard = false;
       // After `crash --for` the process starts the node again by itself, unless the process has ended.
       const gone = node.returns && line.ended;
-      if ((node.up || gone) && line.down) Object.assign(node, { up: false, downAt: line.at, downWhy: line.why, returns: false });
+      if ((node.up || gone) && line.down) Object.assign(node, { up: false, downLine: node.up ? line : node.downLine, downWhy: line.why, returns: false });
     } else if (line.kind === 'webHeard') {
       const node = of(state, line.peer);
       node.heard = true;

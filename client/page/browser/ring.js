@@ -184,7 +184,7 @@
       const stale = meaning.stale(state, node).split(',')[0].replace(/ of t\d+$/, '');
       let note = '';
       if (condition === 'unknown') note = 'not seen yet';
-      else if (condition === 'down') note = state.held ? 'down' : `down ${lasted(Math.max(0, now - node.downAt))}`;
+      else if (condition === 'down') note = state.held ? 'down' : `down ${lasted(Math.max(0, now - node.downLine.at))}`;
       else if (condition === 'lost') note = 'no news';
       else if (paused) note = `paused, ${lasted(node.pausedUntil - now)} left`;
       else if (node.role === 'LEADER') note = stale || 'leads';

@@ -138,7 +138,7 @@
   const did = (line) => DID[line.kind]?.(line);
 
   /**
-   * What this line did.
+   * What this line did; '' for the commands of a story and the like.
    * @param {Line} line
    * @param {State} state after the line
    * @param {number[]} nodes all that did the same
@@ -151,7 +151,7 @@
     const words = line.node && did(line);
     if (words && line.kind === 'voteSelf' && nodes.length > 1) return `${names(nodes)} started elections in term ${line.term}. Each voted for itself.`;
     if (words) return `${names(nodes)} ${words}.`;
-    return line.node ? `node_${line.node}: ${meaning.short(line)}` : meaning.short(line);
+    return line.node ? `node_${line.node}: ${meaning.short(line)}` : '';
   }
 
   const sentences = { clipped, did, isCutOff, isNetworkFault, names, network, ofLine, status, stopped, trouble };

@@ -42,9 +42,9 @@
       requestAnimationFrame(() => flight?.cancel());
     }
 
-    // Is a message that this line has sent to `peer` still under way at the end of the tape?
+    // Is a message that this line has sent to `peer` under way at the moment that is shown?
     waits(line, peer) {
-      const messages = this.play.underWay(this.page.tape.lines.at(-1).step);
+      const messages = this.play.underWay(Math.max(this.step(), line.step));
       return messages.some(({ from, to, sent }) => from === line.node && to === peer && sent === line.step);
     }
 

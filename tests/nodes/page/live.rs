@@ -129,6 +129,14 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
 
     let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
     assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader takes"));
+    // The fault and the end of the process have the same millisecond.
+    let crash = "(tape => {
+        tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
+            { at: 2, node: 1, term: 1, role: 'LEADER', kind: 'fault', does: 'crash' },
+            { at: 2, node: 0, kind: 'webLost', peer: 1, down: true }]);
+        return Page.lastEvent(tape, 3, tape.head).words(tape.head);
+    })(new Page.Tape())";
+    assert_eq!(browser.value(crash), "The leader, node_1, stopped. No node runs.");
     // Heartbeats do not split the fold of a busy run.
     browser.run(
         "Page.busy = new Page.Tape();
