@@ -55,10 +55,36 @@
       const answer = send?.state === 'ok' ? 'The client got True.' : send?.state === 'failed' ? 'The client did not get True.' : 'The client waits.';
       return `${clipped(line.words)} has reached ${count} of ${state.nodes.length} nodes. ${answer}`;
     }
-    const { count, size, needs, committed } = fold.copies(state, line.last.i, line.last.t);
+    const { i, t } = line.last;
+    const { rows, size, needs } = fold.copies(state, i, t);
+    // If a bug gives a term two leaders, entries with the same index and term have different strings.
+    const holders = state.nodes.filter((/** @type {any} */ node, /** @type {number} */ n) => rows[n].has && [line.end, '', undefined].includes(fold.cell(node, i)?.w));
+    const [count, committed] = [holders.length, holders.some((/** @type {any} */ node) => node.commit >= i)];
     if (committed) return `${clipped(line.end)} is committed: ${count} of ${size} nodes have it.`;
     return `${clipped(line.end)} is not committed: it is on ${count} of ${size} nodes${count < needs ? `, and needs ${needs}` : ''}.`;
   }
+
+  /**
+   * @param {Line} line a TRUNCATE line
+   * @param {State} before the state before it
+   */
+  function ofTruncate({ node, first, last }, before) {
+    const string = fold.cell(before.nodes[node - 1], first.i)?.w || '';
+    const kind = fold.copies(before, first.i, first.t).committed ? 'committed' : 'uncommitted';
+    const what = first.i < last.i ? `${last.i - first.i + 1} ${kind} entries` : `its ${kind} entry${string.includes('"') ? ` ${clipped(string)}` : ''}`;
+    // The client may have sent its string again, to the new leader.
+    const lead = fold.leader(before);
+    const again = lead && string.includes('"') ? lead.cells.findIndex((/** @type {any} */ { t, w }) => t > first.t && w === string) : -1;
+    const copy = again < 0 ? '' : ` The leader has the same string in a new entry, at index ${lead.first + again}.`;
+    return `node_${node} removed ${what}: the new leader has another entry at index ${first.i}.${copy}`;
+  }
+
+  /**
+   * The nodes that are candidates in the term of the line at `pos`.
+   * @param {Line[]} lines
+   * @param {number} pos
+   */
+  const candidatesOf = (lines, pos) => [...new Set(near(lines, pos).filter((one) => one.kind === 'voteSelf' && one.term === lines[pos].term).map((one) => one.node))];
 
   /**
    * The sentence of an event, as a function of the state: a string is committed later, for example.
@@ -70,28 +96,21 @@
   function wordsOf(kind, tape, pos) {
     const line = tape.lines[pos];
     const node = `node_${stopped(line) || line.node}`;
-    const sameTerm = near(tape.lines, pos).filter((one) => one.term === line.term);
     const withTrouble = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.trouble(state)}`;
     const withStatus = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.status(state)}`;
     switch (kind) {
       case 'election': {
-        const voters = sameTerm.filter((one) => one.kind === 'granted' && !one.pre && one.peer === line.node).map((one) => one.node);
+        const voters = near(tape.lines, pos).filter((one) => one.kind === 'granted' && !one.pre && one.term === line.term && one.peer === line.node).map((one) => one.node);
         const votes = voters.length ? `, with its own vote and ${voters.length > 1 ? 'those' : 'that'} of ${names(voters)}` : '';
         return withTrouble(`${node} was elected leader of term ${line.term}${votes}.`);
       }
       case 'candidates': {
-        const candidates = new Set(sameTerm.filter((one) => one.kind === 'voteSelf').map((one) => one.node));
-        if (candidates.size === 1) return withTrouble(`${node} started an election in term ${line.term}, but has no majority.`);
-        return withTrouble(`Split vote in term ${line.term}: ${names([...candidates])} each voted for itself, and none has a majority.`);
+        const candidates = candidatesOf(tape.lines, pos);
+        if (candidates.length === 1) return withTrouble(`${node} started an election in term ${line.term}, but has no majority.`);
+        return withTrouble(`Split vote in term ${line.term}: ${names(candidates)} each voted for itself, and none has a majority.`);
       }
       case 'string': return (state) => withTrouble(ofString(line, state))(state);
-      case 'truncate': {
-        const holder = tape.stateAt(pos).nodes[line.node - 1];
-        const { first, last } = line;
-        const string = holder.cells.slice(Math.max(0, first.i - holder.first)).find((/** @type {any} */ cell) => cell.w.includes('"'));
-        const what = first.i < last.i ? `${last.i - first.i + 1} entries` : string ? clipped(string.w) : 'an entry';
-        return withTrouble(`${node} removed ${what} from its log: the new leader has another entry at index ${first.i}.`);
-      }
+      case 'truncate': return withTrouble(ofTruncate(line, tape.stateAt(pos)));
       case 'crash': return withStatus(fold.leader(tape.stateAt(pos))?.id === stopped(line) ? `The leader, ${node}, stopped.` : `${node} stopped.`);
       case 'start': return withStatus(`${node} started.`);
       default: return (state) => withStatus(isNetworkFault(line) ? sentences.network(state) : sentences.ofLine(line, state))(state);
@@ -108,12 +127,16 @@
   function lastEvent(tape, count, state) {
     const { lines } = tape;
     /** @type {(kind: Kind, pos: number) => RunEvent} */
-    const event = (kind, pos) => ({ kind, line: lines[pos], words: wordsOf(kind, tape, pos) });
+    const event = (kind, pos) => {
+      // The page may show the middle of an election whose winner is on the tape already.
+      const won = kind === 'candidates' && lines.slice(pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
+      return { kind: won ? 'election' : kind, line: won || lines[pos], words: wordsOf(kind, tape, pos) };
+    };
     let fault = -1;
     for (let pos = count - 1; pos >= 0 && (fault < 0 || lines[fault].at - lines[pos].at < CLEANUP); pos--) {
       const kind = kindOf(lines, pos, state);
       if (kind === 'fault') fault = Math.max(fault, pos);
-      else if (kind && (fault < 0 || kind === 'candidates')) return event(kind, pos);
+      else if (kind && (fault < 0 || (kind === 'candidates' && candidatesOf(lines, pos).length > 1))) return event(kind, pos);
       else if (kind) break;
     }
     return fault < 0 ? null : event('fault', fault);

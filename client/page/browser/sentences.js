@@ -40,10 +40,11 @@
   function network(state) {
     const { nodes } = state;
     const alone = nodes.filter((node) => isCutOff(state, node)).map(({ id }) => id);
-    if (alone.length === nodes.length) return 'All links are cut.';
-    if (alone.length) return `${names(alone)} ${alone.length > 1 ? 'are' : 'is'} cut off from the others.`;
     const links = nodes.flatMap((a) => nodes.slice(a.id).map((b) => [a, b]));
     const cut = links.filter(([a, b]) => isCut(state, a, b));
+    if (alone.length === nodes.length) return 'All links are cut.';
+    const isAll = alone.length && cut.every((ends) => ends.some(({ id }) => alone.includes(id)));
+    if (isAll) return `${names(alone)} ${alone.length > 1 ? 'are' : 'is'} cut off from the others.`;
     if (cut.length === 1) return `The link between ${names(cut[0].map(({ id }) => id))} is cut.`;
     if (cut.length) return `${cut.length} links are cut.`;
     const isSlow = links.some(([a, b]) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
@@ -60,9 +61,10 @@
     if (up.length === 0) return 'No node runs.';
     if (up.length <= size / 2) return `Only ${up.length} of ${size} nodes ${up.length > 1 ? 'run' : 'runs'}: no majority, so no election and no commit can succeed.`;
     const lead = fold.leader(state);
-    if (!lead) return up.every((node) => node.known) ? 'There is no leader. The first node whose timer fires starts an election.' : '';
-    const reached = up.filter((node) => node === lead || !isCut(state, lead, node));
-    return reached.length > size / 2 ? '' : `node_${lead.id} still acts as the leader, but it cannot reach a majority.`;
+    const reachesMajority = (/** @type {Node} */ from) => up.filter((node) => node === from || !isCut(state, from, node)).length > size / 2;
+    if (lead) return reachesMajority(lead) ? '' : `node_${lead.id} still acts as the leader, but it cannot reach a majority.`;
+    if (!up.some(reachesMajority)) return 'No node can reach a majority, so no election can succeed.';
+    return up.every((node) => node.known) ? 'There is no leader. The first node whose timer fires starts an election.' : '';
   }
 
   /**
@@ -117,7 +119,7 @@
     },
     replicated: (line) => `counted ${line.copies} of ${line.size} copies${majority(line.copies, line.size)}`,
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
-    truncate: (line) => `removed the entries from index ${line.first.i} on: the leader has others there`,
+    truncate: (line) => `removed its entries from index ${line.first.i} on: the leader has others there`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
     fault: (line) => (line.does === 'pause' && line.by ? `paused for ${lasted(line.by)}` : undefined),
     // Only a student's nodes have these.

@@ -100,9 +100,12 @@
    * @param {Line[]} lines those after it
    * @returns {Found[]}
    */
-  function replication({ last: { i, t } }, lines) {
-    const replaced = lines.findIndex((line) => isLeaderAppend(line) && covers(line, i));
-    const about = (replaced < 0 ? lines : lines.slice(0, replaced)).filter((line) => line.first && covers(line, i) && line.last.t >= t);
+  function replication({ node, last: { i, t }, end }, lines) {
+    const replaced = lines.findIndex((line) => isLeaderAppend(line) && covers(line, i) && line.term > t);
+    // If a bug gives the term a second leader, that one has another entry with the same index and term.
+    const isRival = (/** @type {Line} */ line) => line.role === 'LEADER' && line.term === t && line.node !== node;
+    const isSame = (/** @type {Line} */ line) => !isRival(line) && (line.last.i > i || (line.last.t === t && (line.end ?? end) === end));
+    const about = (replaced < 0 ? lines : lines.slice(0, replaced)).filter((line) => line.first && covers(line, i) && line.last.t >= t && isSame(line));
     return [
       ...firstOfEach(about.filter((line) => line.kind === 'append')),
       about.find((line) => line.kind === 'replicated' && line.copies > line.size / 2),
@@ -113,7 +116,7 @@
   /** @type {Record<string, (place: Place) => Found[]>} */
   const STEPS = {
     election({ tape, line, before, after }) {
-      const lines = withoutLeader(since(before, isElected), line);
+      const lines = withoutLeader(since(before, (one) => isElected(one) && one.term < line.term), line);
       const own = lines.filter((one) => one.node === line.node);
       const stood = last(own, (one) => one.kind === 'voteSelf');
       const asked = last(own, (one) => one.role === 'PRE-CAND' && (one.kind === 'state' || one.kind === 'askedAgain'));
@@ -144,14 +147,15 @@
         return lines.slice(0, lines.findIndex((one) => one.kind === 'send' && one.state !== 'asked') + 1 || 12);
       }
       const { i, t } = line.last;
-      const written = all.find((one) => isLeaderAppend(one) && covers(one, i) && one.term === t);
+      const written = all.find((one) => isLeaderAppend(one) && covers(one, i) && one.term === t && (one.node === line.node || line.term > t));
       if (!written) return [line];
       const later = all.slice(all.indexOf(written) + 1);
       const copied = replication(written, later).filter(Boolean);
       const asked = written.causes.find((/** @type {Line} */ one) => one.kind === 'send');
       const committed = copied.find((one) => one.kind === 'commit');
       const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
-      const missing = !committed && { line: all.at(-1), words: `It is not committed. ${sentences.trouble(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` };
+      const removed = later.find((one) => one.kind === 'truncate' && one.node === written.node && covers(one, i));
+      const missing = !committed && (removed || { line: all.at(-1), words: `It is not committed. ${sentences.trouble(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
       return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
     },
 
@@ -160,10 +164,12 @@
       const lost = last(before, (one) => isLeaderAppend(one) && covers(one, i) && one.term === t);
       const lines = before.filter((one) => one.n > (lost?.n ?? 0));
       const wins = last(lines, (one) => isLeaderAppend(one) && covers(one, i));
+      const again = lost && lines.find((one) => one.client && one.term > t && one.end === lost.end && one.causes.some((/** @type {Line} */ cause) => lost.causes.includes(cause)));
+      const retry = again && { line: again, words: `The client had no confirmation, and sent its string again: node_${again.node} wrote a new entry at index ${again.last.i}.` };
       // The fault that kept the entry from the others may have come before the entry.
       const earlier = lost ? changes(tape, before.filter((one) => one.n < lost.n && lost.at - one.at < 20000 && one.kind !== 'start')).slice(-1) : [];
       return [
-        ...earlier, lost, ...changes(tape, lines), last(lines, (one) => isElected(one) && one.n < (wins || line).n), wins,
+        ...earlier, lost, ...changes(tape, lines), last(lines, (one) => isElected(one) && one.n < (wins || line).n), wins, retry,
         last(lines, (one) => one.kind === 'term' && one.node === line.node), line,
         ...firstOfEach(after.filter((one) => one.kind === 'append' && one.node === line.node)),
       ];
@@ -177,16 +183,22 @@
       const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
       return [
         ...changes(tape, [line]), ...lost,
-        wasLeader && { line: end, words: 'The others get no more heartbeats, so their election timers run down.' },
+        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The others get no more heartbeats, so their election timers run down.' },
         { line: end, words: sentences.trouble(state) || `${sentences.status(state)} The nodes that run are still a majority.` },
       ];
     },
 
     start({ line, after }) {
-      const own = after.filter((one) => one.node === line.node);
+      const next = after.find((one) => one.node === line.node && one.kind === 'start');
+      const own = after.filter((one) => one.node === line.node && one.n < (next?.n ?? Infinity));
       const heard = own.find((one) => one.kind === 'beatHeard');
       const then = own.filter((one) => heard && one.at - heard.at < TOGETHER);
-      return [line, heard, ...['term', 'append', 'commit'].map((kind) => last(then, (one) => one.kind === kind))];
+      const [term, copied, committed] = ['term', 'append', 'commit'].map((kind) => last(then, (one) => one.kind === kind));
+      return [
+        line, heard, term,
+        copied && { line: copied, words: `node_${line.node} copied the entries that it lacked, up to index ${copied.last.i}.` },
+        committed && { line: committed, words: `node_${line.node} learned that the entries up to index ${committed.last.i} are committed.` },
+      ];
     },
 
     fault: ({ tape, line }) => [line, { line, words: sentences.status(tape.stateAt(tape.posOf(line) + 1)) }],
@@ -215,7 +227,10 @@
       steps.push({ line: step.line, words: step.words ?? sentences.ofLine(step.line, tape.stateAt(tape.posOf(step.line) + 1), nodes) });
       nodes = [];
     });
-    const first = tape.posOf(found[0].line);
+    // A partition has a line for each node, and only the last one is a step.
+    const opening = found[0].line;
+    const together = lines.slice(Math.max(0, tape.posOf(opening) - 100), tape.posOf(opening)).filter((one) => opening.at - one.at <= TOGETHER);
+    const first = tape.posOf((isNetworkFault(opening) && together.find(isNetworkFault)) || opening);
     const status = first > 0 && sentences.status(tape.stateAt(first));
     return [...(status ? [{ line: lines[first - 1], words: `Before: ${status}` }] : []), ...steps.filter(({ words }) => words)];
   }

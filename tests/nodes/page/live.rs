@@ -98,6 +98,16 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
     for (story, sentence, parts) in [
         (format!("{led}crash 1\nrun 1s"), "The leader, node_1, stopped.", &["Before: node_1 leads", "timers"][..]),
         (format!("{led}crash 3\nrun 1s"), "node_3 stopped. node_1 leads term 1.", &["still a majority"]),
+        (
+            format!("{led}partition 1 | 2 | 3\nrun 30s"),
+            "All links are cut. No node can reach a majority",
+            &["Before: node_1 leads term 1.", "All links are cut."],
+        ),
+        (
+            format!("{led}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
+            "node_3 started. node_1 leads term 1.",
+            &["node_3 started again", "copied the entries that it lacked, up to index 3"],
+        ),
         (split.to_string(), "Split vote in term 2: node_2 and node_3", &split_steps),
         (
             format!("{split}timer 3\ndeliver"),
@@ -111,7 +121,7 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
         ),
         (
             format!("{led}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
-            "node_1 removed \"a\" from its log",
+            "node_1 removed its uncommitted entry \"a\"",
             &["node_1 wrote \"a\"", "node_2 became the leader", "All links work", "node_1 removed", "node_1 copied"],
         ),
     ] {
@@ -127,6 +137,13 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
         has_in_order(&steps(&browser), parts);
     }
 
+    // In the middle of an election the steps are those of the whole election.
+    let middle = "(tape => {
+        const count = tape.lines.findIndex(line => line.kind === 'granted' && !line.pre) + 1;
+        return Page.stepsOf(tape, Page.lastEvent(tape, count, tape.stateAt(count))).map(step => step.words).join();
+    })(Page.run.tape)";
+    let middle = browser.value(middle);
+    assert!(middle.contains("node_1 became the leader of term 1") && !middle.contains("no majority"), "{middle}");
     let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
     assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader takes"));
     // The fault and the end of the process have the same millisecond.
