@@ -29,7 +29,7 @@ pub const LEVELS: &[NamedStory] = &[
 
 /// What the reader has shown by solving this level. It is not in the level's text, because links contain that.
 pub fn lesson(name: &str) -> Option<&'static str> {
-    include_str!("levels/lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+    include_str!("lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
 
 /// The name of the level that a story plays, and its fewest moves. The error says why it plays none.
