@@ -2,7 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, sentences } = Page;
-  const { clipped, isNetworkFault, names, stopped } = sentences;
+  const { clipped, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
    * @typedef {any} State see fold.js
@@ -42,7 +42,7 @@
       case 'send': case 'passes': case 'took': return state.student && line.words ? 'string' : null;
       case 'truncate': return 'truncate';
       case 'start': return 'start';
-      case 'fault': return isNetworkFault(line) || (line.does === 'pause' && line.by) ? 'fault' : null;
+      case 'fault': return isNetworkFault(line) || isPause(line) ? 'fault' : null;
       default: return null;
     }
   }
@@ -95,7 +95,7 @@
    */
   function wordsOf(kind, tape, pos) {
     const line = tape.lines[pos];
-    const node = `node_${stopped(line) || line.node}`;
+    const node = `node_${line.node}`;
     const withTrouble = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.trouble(state)}`;
     const withStatus = (/** @type {string} */ words) => (/** @type {State} */ state) => `${words} ${sentences.status(state)}`;
     switch (kind) {
@@ -111,9 +111,9 @@
       }
       case 'string': return (state) => withTrouble(ofString(line, state))(state);
       case 'truncate': return withTrouble(ofTruncate(line, tape.stateAt(pos)));
-      case 'crash': return withStatus(fold.leader(tape.stateAt(pos))?.id === stopped(line) ? `The leader, ${node}, stopped.` : `${node} stopped.`);
+      case 'crash': return withStatus(ofCrash(stopped(line), tape.stateAt(pos)));
       case 'start': return withStatus(`${node} started.`);
-      default: return (state) => withStatus(isNetworkFault(line) ? sentences.network(state) : sentences.ofLine(line, state))(state);
+      default: return (state) => withStatus(sentences.ofLine(line, state))(state);
     }
   }
 

@@ -53,5 +53,5 @@
     fault(node, words) { return this.post('admin/fault', { node: String(node), fault: words }); }
   }
 
-  Object.assign(Page, { Orders, request });
+  Object.assign(Page, { Orders, SILENT, request });
 })();

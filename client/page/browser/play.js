@@ -2,7 +2,7 @@
 // it. So a link leads to the same situation, and the browser's Back button takes back a move.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { address, levels } = Page;
+  const { SILENT, address, levels, request } = Page;
 
   const addressOf = (codes) => (codes.length ? `#story.${codes.join('..')}` : '#start');
   const linesOf = (text) => text.split('\n').map((line) => line.trim()).filter(Boolean);
@@ -11,16 +11,13 @@
   const pasted = (text) => /^(?:https?:\/\/\S*#|#?(?=story\.))(\S+)$/.exec(text.trim())?.[1];
   // How often the page asks whether a student's file was saved, or repeats a failed request, in milliseconds.
   const PAUSE = 1000;
-  const SILENT = 'the web server does not answer';
 
   // Lets the program play a `link` or a `story`; or asks it whether the student's file was saved since this `version`.
   async function ask(wanted) {
     const { link, story = '' } = wanted;
     if (Page.core) return JSON.parse(await Page.core(['client', 'play', '--json', link === undefined ? '-' : `#${link}`], story));
-    const answer = await fetch('page/play', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(wanted) }).catch(() => {
-      throw new Error(SILENT);
-    });
-    const said = await answer.json();
+    const { said, answer } = await request('page/play', wanted);
+    if (!answer) throw new Error(SILENT);
     return said.error ? { wrong: said.error } : said;
   }
 

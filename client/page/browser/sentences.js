@@ -86,6 +86,15 @@
     return (line.kind === 'webLost' || line.kind === 'peer') && line.down ? line.peer : 0;
   }
 
+  /**
+   * @param {number} id the node that stops
+   * @param {State} before the state before that
+   */
+  const ofCrash = (id, before) => (fold.leader(before)?.id === id ? `The leader, node_${id}, stopped.` : `node_${id} stopped.`);
+
+  /** @param {Line} line */
+  const isPause = (line) => line.kind === 'fault' && line.does === 'pause' && line.by > 0;
+
   /** @param {Line} line */
   const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'heal'].includes(line.does);
 
@@ -121,7 +130,7 @@
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
     truncate: (line) => `removed its entries from index ${line.first.i} on: the leader has others there`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
-    fault: (line) => (line.does === 'pause' && line.by ? `paused for ${lasted(line.by)}` : undefined),
+    fault: (line) => (isPause(line) ? `paused for ${lasted(line.by)}` : undefined),
     // Only a student's nodes have these.
     passes: (line) => (line.words ? `sent ${clipped(line.words)} to the others` : undefined),
     took(line) {
@@ -156,6 +165,6 @@
     return line.node ? `node_${line.node}: ${meaning.short(line)}` : '';
   }
 
-  const sentences = { clipped, did, isCutOff, isNetworkFault, names, network, ofLine, status, stopped, trouble };
+  const sentences = { clipped, did, isCutOff, isNetworkFault, isPause, names, ofCrash, ofLine, status, stopped, trouble };
   Object.assign(Page, { sentences });
 })();

@@ -2,7 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, isElected, sentences } = Page;
-  const { did, isNetworkFault, names, stopped } = sentences;
+  const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
    * @typedef {{lines: Line[], head: any, stateAt: (pos: number) => any, posOf: (line: Line) => number}} Tape
@@ -49,12 +49,12 @@
   function changes(tape, lines) {
     const faults = lines.filter(isNetworkFault);
     const lastFaults = new Set(faults.filter((line, n) => !faults[n + 1] || faults[n + 1].at - line.at > TOGETHER));
-    const isChange = (/** @type {Line} */ line) => line.kind === 'start' || lastFaults.has(line) || stopped(line) || (line.does === 'pause' && line.by);
+    const isChange = (/** @type {Line} */ line) => line.kind === 'start' || lastFaults.has(line) || stopped(line) || isPause(line);
     return lines.filter(isChange).slice(-10 * MAX_CHANGES).flatMap((line) => {
-      const before = tape.stateAt(tape.posOf(line));
       const id = stopped(line);
-      if (id) return before.nodes[id - 1].up ? [{ line, words: `${fold.leader(before)?.id === id ? `The leader, node_${id},` : `node_${id}`} stopped.` }] : [];
-      return [line];
+      if (!id) return [line];
+      const before = tape.stateAt(tape.posOf(line));
+      return before.nodes[id - 1].up ? [{ line, words: ofCrash(id, before) }] : [];
     }).slice(-MAX_CHANGES);
   }
 

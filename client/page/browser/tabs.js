@@ -38,6 +38,6 @@
     });
   }
 
-  const tabs = { choose, offer };
+  const tabs = { offer };
   Object.assign(Page, { tabs });
 })();
