@@ -77,7 +77,7 @@ fn earlier(address: &str) -> Option<String> {
 }
 
 /// Decodes a text in which this sign and two hexadecimal digits stand for a byte. `None`: the result is not UTF-8.
-fn decoded(mut coded: &[u8], sign: u8) -> Option<String> {
+pub fn decoded(mut coded: &[u8], sign: u8) -> Option<String> {
     let mut bytes = Vec::new();
     while let [first, after @ ..] = coded {
         let digits = after.get(..2).filter(|digits| *first == sign && digits.iter().all(u8::is_ascii_hexdigit));

@@ -6,6 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use raft_lab::play::{self, Score};
 
+use super::mail;
 use crate::stories::level::find;
 use crate::stories::link::{self, INVISIBLE, STORY, is_sign};
 use crate::terminal::csv;
@@ -13,8 +14,6 @@ use crate::terminal::width::columns_of;
 
 /// The characters around a link, which belong neither to the link nor to the name of the student.
 const AROUND: [char; 16] = [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
-/// Mail programs do not break lines that are shorter than this.
-const LEAST_BROKEN: usize = 60;
 /// The most lines into which a link may be broken.
 const MOST_PIECES: usize = 2000;
 /// The widest column of names. After a longer name the rest of the line is not aligned.
@@ -106,23 +105,14 @@ fn handed_in(text: &str) -> Vec<HandedIn> {
     all
 }
 
-/// The lines of the text. Mail programs break long links, some with `=` at the end of the line: these are joined.
+/// The lines of the text. If a mail program has broken a link to a story, its pieces are joined.
 fn whole_lines(text: &str) -> Vec<String> {
-    let mut plain = String::new();
-    for line in text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end()) {
-        match line.strip_suffix('=') {
-            Some(piece) => plain.push_str(piece),
-            None => plain.extend([line, "\n"]),
-        }
-    }
-    let lines: Vec<&str> = plain.lines().filter(|line| !line.is_empty()).collect();
+    let lines = mail::lines(text);
     let (mut whole, mut at) = (Vec::new(), 0);
     while let Some(first) = lines.get(at) {
         let pieces = &lines[at..lines.len().min(at + MOST_PIECES)];
-        let is_piece = |next: &usize| {
-            let line = pieces[*next];
-            pieces[next - 1].len() >= LEAST_BROKEN && line.chars().all(is_sign)
-        };
+        let is_piece =
+            |next: &usize| pieces[next - 1].len() >= *mail::WIDTHS.start() && pieces[*next].chars().all(is_sign);
         let most = match story_at_end(first) {
             Some(_) => (1..pieces.len()).take_while(is_piece).last().unwrap_or(0),
             None => 0,
@@ -234,6 +224,7 @@ mod tests {
             format!("s1;=HYPERLINK(\"{link}\")"),
             format!("s1 {}\u{200b}{}", &link[..70], &link[70..]),
             format!("s1 file:///home/me/play.html#{story}"),
+            format!("s1 https://archive.example/2026/{link}"),
             format!(
                 "s1 https://a.example/?url={}%23{story}&data=05%7C02",
                 page.replace(':', "%3A").replace('/', "%2F")
@@ -244,6 +235,17 @@ mod tests {
         ] {
             let reached = "reached with 3 moves, the fewest".to_string();
             assert_eq!(results(&text), [("s1".to_string(), reached)], "{text}");
+        }
+    }
+
+    #[test]
+    fn a_student_never_gets_the_solution_in_the_next_line() {
+        let (unsolved, solved) = (solution("timer 1"), solution("timer 1\ntimer 2\ntimer 3"));
+        for (unsolved, solved) in mail::tests::filtered(&unsolved).iter().zip(mail::tests::filtered(&solved)) {
+            let rows = results(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
+            let rows: Vec<String> = rows.iter().map(|(name, words)| format!("{name}: {words}")).collect();
+            let expected = ["s1: not reached; 1 move so far", "s2: reached with 3 moves, the fewest", "s3: no link"];
+            assert_eq!(rows, expected, "{solved}");
         }
     }
 
