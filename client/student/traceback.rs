@@ -8,6 +8,15 @@
 //!     return self.__send(self.__name, args)
 //! socket.gaierror: [Errno -2] Name or service not known
 //! ```
+//!
+//! An exception group, as `asyncio.TaskGroup` raises it, has a traceback for each of its exceptions, behind a margin:
+//!
+//! ```text
+//!   | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
+//!   +-+---------------- 1 ----------------
+//!     | KeyError: 'x'
+//!     +------------------------------------
+//! ```
 
 use std::path::Path;
 
@@ -41,11 +50,39 @@ pub struct Traceback {
     /// The last place in the student's file: ` (line 45, in beats)`.
     place: String,
     ends_thread: bool,
+    /// The lines have the margin of an exception group.
+    in_group: bool,
 }
 
 impl Traceback {
     /// Reads the next line that a node prints. `file` is the student's file.
     pub fn read(&mut self, line: &str, file: &Path) -> LineKind {
+        let indented = line.strip_prefix("  ").unwrap_or_default().trim_start();
+        let inside = indented.strip_prefix("| ");
+        let is_group = inside
+            .is_some_and(|inside| inside.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
+        if is_group || indented.ends_with("Exception Group Traceback (most recent call last):") {
+            // The group itself is not reported: its exceptions follow.
+            (self.in_group, self.is_own) = (true, Some(true));
+            return LineKind::Own;
+        }
+        match inside {
+            Some(inside) if self.in_group => self.read_plain(inside, file),
+            None if self.in_group && (indented == "|" || indented.starts_with("+-")) => {
+                // A line with a number begins the next exception. That has no traceback if it was never raised.
+                self.is_own = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
+                self.place.clear();
+                LineKind::Own
+            }
+            _ => {
+                self.in_group &= self.is_own.is_some();
+                self.read_plain(line, file)
+            }
+        }
+    }
+
+    /// Reads a line without the margin of a group.
+    fn read_plain(&mut self, line: &str, file: &Path) -> LineKind {
         let place = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
         match (self.is_own, place) {
             _ if line.ends_with("Traceback (most recent call last):") => {
@@ -142,6 +179,33 @@ mod tests {
             output.insert(7, library);
             assert_eq!(read(&output.join("\n")), (shown.to_vec(), vec![text.to_string()]));
         }
+    }
+
+    #[test]
+    fn each_exception_of_a_group_is_found_and_no_later_line() {
+        let output = format!(
+            "Exception in thread Thread-1 (main):
+  + Exception Group Traceback (most recent call last):
+  |   File \"{FILE}\", line 4, in main
+  |     async with asyncio.TaskGroup() as group:
+  | ExceptionGroup: unhandled errors in a TaskGroup (2 sub-exceptions)
+  +-+---------------- 1 ----------------
+    | Traceback (most recent call last):
+    |   File \"{FILE}\", line 2, in beat
+    |     votes['x']
+    | KeyError: 'x'
+    +---------------- 2 ----------------
+    | ExceptionGroup: inner (1 sub-exception)
+    +-+---------------- 1 ----------------
+      | ValueError: 3
+      +------------------------------------
+  indented
+follower
+  +---- 1 ----+
+  | leader
+follower"
+        );
+        assert_eq!(read(&output).1, ["KeyError (line 2, in beat): 'x'!", "ValueError: 3!"]);
     }
 
     #[test]
