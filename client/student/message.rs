@@ -1,4 +1,4 @@
-//! An HTTP message of a student's node. It is passed on unchanged.
+//! An HTTP message of a student's node.
 
 use std::io::{self, BufRead, Read};
 
@@ -71,6 +71,18 @@ impl HttpMessage {
             Length::Unknown => (Vec::new(), true),
         };
         Ok(Some(HttpMessage { bytes, body, goes_on: is_open && !closes }))
+    }
+
+    /// The bytes of this request without its header `Accept-Encoding`. With it, Python's server compresses a long
+    /// answer, and the client could not read that.
+    pub fn without_gzip(&self) -> Vec<u8> {
+        // If the bytes are no HTTP, they are all in the body.
+        let mut in_head = self.bytes.len() > self.body.len();
+        let lines = self.bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| {
+            in_head &= !line.trim_ascii().is_empty();
+            !(in_head && line.to_ascii_lowercase().starts_with(b"accept-encoding:"))
+        });
+        lines.flatten().copied().collect()
     }
 
     /// The XML-RPC call in this request. Any other request becomes a call like `POST /vote(BODY)`.

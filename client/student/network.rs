@@ -201,7 +201,7 @@ impl Network {
             }
             let back = match link {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
-                _ => self.forward(to, &message.bytes, None),
+                _ => self.forward(to, &message.without_gzip(), None),
             };
             self.finish(&mut exchange, &back);
             let back = back?;

@@ -55,6 +55,10 @@ fn variants() -> Vec<Variant> {
     variants.collect()
 }
 
+fn variant(name: &str) -> Variant {
+    variants().into_iter().find(|node| node.name == name).unwrap_or_else(|| panic!("changes.txt has no {name}"))
+}
+
 /// The code after this change, whose old lines stand there once.
 fn changed(code: &str, change: &str, name: &str) -> String {
     let side = |other: char| -> String {

@@ -66,7 +66,7 @@ impl World {
             return Ok(());
         };
         let call = self.begin(Who::Node(from), to, message.call(), Some((from, at)));
-        self.send(HeldMessage::new(from, to, MessageKind::Call, call, number, message.bytes))
+        self.send(HeldMessage::new(from, to, MessageKind::Call, call, number, message.without_gzip()))
     }
 
     fn answered(&mut self, number: u64, at: f64, message: HttpMessage) -> Result<(), Halt> {

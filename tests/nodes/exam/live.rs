@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
-use super::{GOOD, Variant, changed, good, variants};
+use super::{GOOD, Variant, changed, good, variant, variants};
 use crate::common::installed::there_is;
 use crate::common::web::Web;
 use crate::common::{PATIENCE, TempDir, free_port, program};
@@ -108,7 +108,7 @@ fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_ter
     if !there_is("python3") {
         return;
     }
-    let ends = variants().into_iter().find(|node| node.name == "heartbeats_end").unwrap().code;
+    let ends = variant("heartbeats_end").code;
     let ends = ends.replace("(6, 10), 2", "(1, 2), 0.3");
     let more = "-             answers = self.everyone('heartbeat', entry)\n\
                 +             answers = self.everyone('heartbeat', self.term, entry)";
@@ -131,6 +131,21 @@ fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_ter
     }
 }
 
+/// Python's server compresses a long answer if the caller accepts that.
+#[test]
+fn a_long_answer_is_shown() {
+    if !there_is("python3") {
+        return;
+    }
+    let heard = "          print(f'heartbeat heard, with {leader_entry!r}')\n";
+    let live = Live::start(&changed(&quick(), &format!("{heard}+         return ['SET 5'] * 99"), "long"));
+    let began = Instant::now();
+    while !live.web.get(1, "/page/news").expect(200).body.contains("heartbeat('') = ['SET 5', ") {
+        assert!(began.elapsed() < PATIENCE, "{}", live.text());
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
 /// Each of these shows its fault when the lab's client appends, or two nodes stand at once.
 #[test]
 #[ignore = "long"]
@@ -146,7 +161,7 @@ fn what_contradicts_the_lab_is_marked() {
             ("counts_answers", true, "leads, though both others refused"),
         ] {
             scope.spawn(move || {
-                let node = variants().into_iter().find(|node| node.name == name).unwrap();
+                let node = variant(name);
                 let live = Live::start(&node.code);
                 if splits {
                     live.web.post(1, "/admin/split-vote", "{}").expect(200);
