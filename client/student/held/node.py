@@ -71,12 +71,12 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
     waits.begin_clocks(processes.SeededRandom.real.random() / 10)
     module: Any = ModuleType('__main__')
     module.__file__, module.__builtins__ = file, builtins
-    sys.modules['__main__'] = module
+    sys.modules['__main__'] = sys.modules['__mp_main__'] = module
     sys.argv, sys.excepthook = [file, node], report
-    sys.path[:0] = [home, folder]
+    sys.path[:0] = ALLOWED[:0] = [home, folder]
     sys.path_hooks.insert(0, beside(folder))
     sys.path_importer_cache.clear()
-    setattr(builtins, '__turn__', turns.turn)
+    setattr(builtins, '__turn__', turns.loop)
     control.begin()
     with open(file, 'rb') as text:
         code = pauses(text.read(), file)

@@ -6,9 +6,10 @@ node is *idle*: the controller then says how far its time may pass, and what has
 import _thread
 import collections
 import os
+import sys
 import time
-from types import SimpleNamespace
-from typing import Any, Callable, Deque, Dict, List, Optional
+from types import FrameType, ModuleType, SimpleNamespace
+from typing import Any, Callable, Deque, Dict, List, Optional, Tuple
 
 # Python's own functions. This folder replaces them for the student's file.
 real: Any = SimpleNamespace()
@@ -23,6 +24,7 @@ STEP = 0.05         # seconds. A shorter sleep ends at the next multiple of it
 # A loop without a pause takes time, too: TURNS passes take a STEP. Reading a clock or trying a lock
 # counts as LOOK passes.
 TURNS, LOOK = 20000, 100
+BUSY = 3            # after this many such STEPs in a row, `Turns.loop` looks whether the loop only waits
 
 
 class Task:                                 # pylint: disable=too-few-public-methods
@@ -33,6 +35,11 @@ class Task:                                 # pylint: disable=too-few-public-met
         self.ident = 0
         self.queued = self.ended = False
         self.signals: List[int] = []
+        # How much too long its last short sleep was, and the time and `Turns.sent` at its end.
+        self.overslept = 0.0
+        self.woke: Tuple[float, int] = (-1.0, 0)
+        self.busy = 0                       # STEPs that it has run since its last pause
+        self.variables: Optional[List[Any]] = None  # of its busy loop, one pass ago
 
 
 class Wait:                                 # pylint: disable=too-few-public-methods
@@ -42,6 +49,19 @@ class Wait:                                 # pylint: disable=too-few-public-met
         self.task, self.deadline, self.ready = task, deadline, ready
         self.result: Optional[bool] = None  # False: the wait has timed out
         self.signal_ends = False
+
+
+def variables(frame: FrameType) -> List[Any]:
+    """What a calculation in this frame may change: its variables, their attributes, and their lengths."""
+    values = [*frame.f_locals.values(), *frame.f_globals.values()]
+    for owner in [value for value in values if not issubclass(type(value), (type, ModuleType))]:
+        try:                                # `getattr` could run code of the student
+            values += object.__getattribute__(owner, '__dict__').values()
+        except AttributeError:
+            pass
+    lengths = [len(value) for value in values if type(value) in (list, dict, set, bytearray, collections.deque)]
+    # The values come last. They keep the objects alive, so no other object gets one of these IDs.
+    return [frame.f_lineno, lengths, list(map(id, values)), values]
 
 
 class Turns:                                # pylint: disable=too-many-instance-attributes
@@ -65,6 +85,7 @@ class Turns:                                # pylint: disable=too-many-instance-
         self.main = self.current = Task()
         self.main.ident = real.get_ident()
         self.spins = 0                      # passes of loops since the last pause
+        self.sent = 0                       # how often the program has written to a socket
 
     def queue(self, task: Task) -> None:
         """This thread can run."""
@@ -121,7 +142,7 @@ class Turns:                                # pylint: disable=too-many-instance-
     def park(self, wait: Wait) -> bool:
         """Waits. False: the wait has timed out."""
         self.parked[wait] = None
-        self.spins = 0
+        self.spins, wait.task.busy, wait.task.variables = 0, 0, None
         while wait.result is None:
             self.switch()
             while wait.task.signals:
@@ -141,17 +162,53 @@ class Turns:                                # pylint: disable=too-many-instance-
         return self.park(Wait(self.current, None if timeout is None else self.now + timeout, ready))
 
     def sleep(self, seconds: float) -> None:
-        """time.sleep(). A short one ends at the next STEP."""
+        """time.sleep(). A short one ends at the next STEP. The next short ones use up what it has slept too long, so
+        their sum is right."""
         if seconds < 0:
             raise ValueError('sleep length must be non-negative')
-        end = self.now + seconds
-        self.park(Wait(self.current, end if seconds >= STEP else -(-end // STEP) * STEP))
+        task = self.current
+        if seconds >= STEP:
+            self.park(Wait(task, self.now + seconds))
+            return
+        if self.runnable:
+            self.queue(task)
+            self.switch()
+        # If the node has sent something, the thread may sleep until the answer is there.
+        left = seconds - (task.overslept if seconds and task.woke == (self.now, self.sent) else 0.0)
+        if left < 0:
+            task.overslept = -left
+            self.turn(LOOK)
+            return
+        end = self.now + left
+        self.park(Wait(task, (end + 1e-9) // STEP * STEP + STEP))
+        task.overslept, task.woke = self.now - end, (self.now, self.sent)
 
     def turn(self, weight: int = 1) -> None:
-        """Counts a pass of a loop. After TURNS of them without a pause, a STEP passes."""
+        """Counts work. After TURNS passes without a pause, a STEP passes."""
         self.spins += weight
         if self.spins >= TURNS:
-            self.park(Wait(self.current, self.now + STEP))
+            self.stall()
+
+    def stall(self) -> None:
+        """A STEP passes while this thread runs without a pause."""
+        task, busy = self.current, self.current.busy
+        self.park(Wait(task, self.now + STEP))
+        self.spins, task.busy = 0, busy + 1
+
+    def loop(self) -> None:
+        """A pass of a `while` begins. A busy loop only waits if a pass changes no variable, or if it prints, reads a
+        clock or tries a lock. Then each pass takes a STEP, which saves the processor's time."""
+        task = self.current
+        if task.busy < BUSY:
+            self.turn()
+            return
+        frame = sys._getframe(1)            # pylint: disable=protected-access
+        if task.variables is not None:
+            if not self.spins and variables(frame)[:-1] != task.variables[:-1]:
+                task.busy, task.variables = 0, None
+                return
+            self.stall()
+        self.spins, task.variables = 0, variables(frame)
 
     def leave(self, task: Task) -> None:
         """This thread ends."""

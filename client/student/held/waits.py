@@ -51,11 +51,18 @@ def begin_clocks(offset: float) -> None:
         put(time, **{name: clock(zero, float), name + '_ns': clock(zero, lambda at: int(at * 1e9))})
 
 
+def clock_gettime(kind: int) -> float:
+    is_of_the_day = kind in (time.CLOCK_REALTIME, getattr(time, 'CLOCK_TAI', None))
+    return time.time() if is_of_the_day else time.monotonic()
+
+
 def now_in(convert: Callable[[float], Any]) -> Callable[..., Any]:
     return lambda seconds=None: convert(time.time() if seconds is None else seconds)
 
 
 begin_clocks(0.0)
+put(time, clock_gettime=clock_gettime, clock_gettime_ns=lambda kind: int(clock_gettime(kind) * 1e9))
+put(os, times=lambda: os.times_result((time.process_time(), 0.0, 0.0, 0.0, time.monotonic())))
 put(time, sleep=lambda seconds: turns.sleep(seconds),   # pylint: disable=unnecessary-lambda
     localtime=now_in(real.localtime), gmtime=now_in(real.gmtime),
     strftime=lambda form, at=None: real.strftime(form, at or time.localtime()),
@@ -107,7 +114,7 @@ class Lock:
 
 
 def start_new_thread(function: Callable[..., Any], args: Iterable[Any] = (),
-                     named: Optional[Dict[str, Any]] = None, **_: Any) -> int:
+                     named: Optional[Dict[str, Any]] = None, handle: Any = None) -> int:
     task = Task()
     owner = getattr(function, '__self__', None)
     if isinstance(owner, threading.Thread):
@@ -123,7 +130,10 @@ def start_new_thread(function: Callable[..., Any], args: Iterable[Any] = (),
         except BaseException:       # pylint: disable=broad-except
             sys.excepthook(*sys.exc_info())
         turns.leave(task)
-    ident: int = real.start_new_thread(life, ())
+    if handle is None:
+        ident: int = real.start_new_thread(life, ())
+    else:       # from Python 3.13 on. A thread needs it after a fork. Python's own shutdown must not wait for it
+        ident = getattr(_thread, 'start_joinable_thread')(life, handle=handle, daemon=True).ident
     turns.queue(task)
     return ident
 
@@ -170,7 +180,7 @@ def shutdown() -> None:
 
 put(threading, Lock=Lock, _allocate_lock=Lock, _CRLock=None, RLock=real.rlock, _time=time.monotonic,
     _shutdown=shutdown, _start_new_thread=start_new_thread,
-    _start_joinable_thread=lambda function, **_: start_new_thread(function))
+    _start_joinable_thread=lambda function, handle, **_: start_new_thread(function, handle=handle))
 put(threading.Thread, join=join,
     is_alive=lambda self: self._started.is_set() and not task_of(self).ended)
 put(functools, RLock=real.rlock)

@@ -210,6 +210,35 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Before Python 3.10, `except socket.timeout` does not catch the `TimeoutError` of the system, which has a number.
+#[test]
+fn a_lost_message_raises_the_exception_of_a_real_socket() {
+    if !there_is("python3") {
+        return;
+    }
+    let prints =
+        "            except OSError as error:\n                print(isinstance(error, socket.timeout), error)\n";
+    let code = GOOD.replace("import random", "import socket, random");
+    let code = code.replace("            except Exception:\n", prints);
+    let printed = play(&code, "lab 3\ntimer 1\ndrop 1->2", false);
+    assert!(printed.contains("node_1 prints True timed out\n"), "{printed}");
+}
+
+/// The count does not depend on the machine.
+#[test]
+fn a_loop_that_only_waits_makes_few_passes() {
+    if !there_is("python3") {
+        return;
+    }
+    // The state of the iterator is no variable.
+    let head = "import itertools, sched, threading, traceback\npasses, scheduler = itertools.count(), sched.scheduler()
+threading.Timer(20, lambda: print('few' if next(passes) < 100000 else 'many')).start()\nwhile next(passes) >= 0:\n";
+    let printed = play(&format!("{head}    scheduler.run()\n"), "lab 3\nrun 21s", false);
+    assert!(printed.contains("node_1 prints few"), "{printed}");
+    let printed = play(&format!("{head}    print('no such socket')\n"), "lab 3\nrun 21s", false);
+    assert!((400..1000).contains(&printed.matches("node_1 prints no such socket").count()));
+}
+
 /// Its server looks for calls only now and then.
 #[test]
 fn a_node_has_a_moment_to_answer() {
@@ -236,7 +265,7 @@ fn a_node_without_measure_meets_a_limit_that_is_named() {
     let calls = "from threading import Thread\nfrom xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=server.serve_forever).start()\ntime.sleep(1)\n";
     for (body, why) in [
-        ("while True: print('x' * 1000)", "more than 2 MB"),
+        ("while True: print('x' * 10000)", "more than 2 MB"),
         ("ServerProxy('http://node_2:1234').heartbeat('x' * 3000000)", "more than 2 MB"),
         (
             "for _ in range(1100): Thread(target=lambda: ServerProxy('http://node_2:1234').heartbeat('')).start()",
