@@ -1,6 +1,6 @@
 //! What has happened in a run of a student's nodes: their calls, and what was done to them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::TcpStream;
 use std::time::Duration;
@@ -114,6 +114,8 @@ pub struct History {
     pub other_port: Option<String>,
     /// A message if nodes exchange data in a way that cannot be seen here, like a shared file.
     pub unseen: Option<String>,
+    /// The imported modules that are not part of Python.
+    pub packages: BTreeSet<String>,
     pub is_over: bool,
 }
 
@@ -218,6 +220,15 @@ impl Exchange {
         };
         !plain
             || matches!(self.answer, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
+    }
+
+    /// Names the call that the lab has in place of this one.
+    pub fn of_the_lab(&self) -> &'static str {
+        match self.call.method.as_str() {
+            "request_vote" => "the lab's call is request_vote(TERM, CANDIDATE), and returns True or False",
+            "heartbeat" => "the lab's call is heartbeat(ENTRY), and returns True or False",
+            _ => "the lab's calls are request_vote(TERM, CANDIDATE) and heartbeat(ENTRY)",
+        }
     }
 
     pub fn carries(&self, text: &str) -> bool {

@@ -13,14 +13,12 @@ use super::result::{Objection, fail, unknown};
 use crate::student::ALL;
 use crate::student::history::{Exchange, NodeState, RunEvent, Who};
 use crate::student::rules::ProofLine;
-use crate::student::world::{Halt, World};
+use crate::student::world::{Halt, Limits, World};
 
 /// How many seconds three nodes may take to elect a leader: three of the lab's longest timeouts.
 pub const ELECTION: f64 = 30.0;
 /// How many seconds may pass before the first election. The lab says 10, but a longer timeout is allowed.
 const FIRST_ELECTION: f64 = 45.0;
-/// How much the nodes may send and print. Some of them never pause.
-const MAX_BYTES: usize = 64 * 1024 * 1024;
 /// The string that each node must print.
 pub const STRING: &str = "SET 5";
 
@@ -38,7 +36,7 @@ impl<'a> Trial<'a> {
     /// Starts three nodes, and carries out these lines of a story.
     pub fn begin(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, Objection> {
         world.clear();
-        world.max_bytes = Some(MAX_BYTES);
+        world.limits = Limits::EXAM;
         let mut trial = Trial { world, story: Vec::new(), written: 0, gone: BTreeSet::new() };
         trial.tell("lab 3")?;
         lines.iter().try_for_each(|line| trial.tell(line))?;

@@ -7,6 +7,7 @@ that comes out at the other one goes to the controller.
 # pylint: disable=missing-function-docstring, protected-access
 import array
 import errno
+import itertools
 import os
 import re
 import socket as sockets
@@ -26,12 +27,16 @@ real_socket: Any = sockets.socket
 real_info = sockets.getaddrinfo
 # A listening socket gets a new connection as this message: its number, and the calling node.
 ARRIVAL = struct.Struct('>II')
+# This stands before the bytes of a datagram: the node and the port from which it comes.
+SENDER = struct.Struct('>II')
+FREE_PORTS = itertools.cycle(range(49152, 65536))
 
 
 class End:                          # pylint: disable=too-few-public-methods
     """Our end of a connection: the one that the student's program does not have."""
-    def __init__(self, sock: Any, own: bool) -> None:
+    def __init__(self, sock: Any, own: bool, is_new: bool = False) -> None:
         self.sock, self.own = sock, own
+        self.is_new = is_new        # the program has connected, and the other node does not know it yet
         self.unsent = b''
         # is_sent: the program's last byte has gone to the controller. is_heard: the last byte for
         # the program has come.
@@ -50,12 +55,40 @@ class End:                          # pylint: disable=too-few-public-methods
             self.unsent = b''
 
 
+class Listener:                     # pylint: disable=too-few-public-methods
+    """Our end of a socket that listens, or that gets datagrams."""
+    def __init__(self, near: Any, sock: Any, port: int, host: Any) -> None:
+        self.near, self.sock, self.host, self.family = near, weakref.ref(sock), host, sock.family
+        self.place = port, 'udp' if sock._flies else 'tcp'
+        self.is_shared = False      # with a forked child
+
+    def is_open(self) -> bool:
+        """Whether the program still has its socket, in this process."""
+        sock = self.sock()
+        return sock is not None and sock.fileno() >= 0
+
+
 # The ends by their numbers. A caller has an even number, and the called node has the next one.
 ends: Dict[int, End] = {}
 # The ends whose messages were lost.
 lost: Set[int] = set()
-# By port and kind: our end of each listening socket, and the program's own socket.
-listeners: Dict[Tuple[int, str], Tuple[Any, Any]] = {}
+# Several may have the same port, with other addresses: asyncio listens on IPv4 and on IPv6.
+listeners: List[Listener] = []
+
+
+def listening(port: int, kind: str) -> List[Listener]:
+    """The listeners on this port. Other nodes reach the first one: the lab's network has IPv4 alone."""
+    there = [one for one in listeners if one.place == (port, kind)]
+    return sorted(there, key=lambda one: (is_own(one.host), one.family != sockets.AF_INET))
+
+
+def report(port: int, kind: str) -> None:
+    """Tells the controller who can reach this port now."""
+    there = listening(port, kind)
+    if there:
+        control.say('serves', port, kind, 'own' if is_own(there[0].host) else 'all')
+    else:
+        control.say('closes', port, kind)
 
 
 def number(host: Any) -> int:
@@ -106,21 +139,27 @@ def pair(kind: int) -> Tuple[Any, Any]:
 class Socket(real_socket):          # pylint: disable=too-many-public-methods
     """socket.socket. While it waits, another thread has its turn."""
     default: Optional[float] = None
+    has_accepted = False            # a connection to the lab's port
 
     def __init__(self, *given: Any, **named: Any) -> None:
         super().__init__(*given, **named)
         self._timeout = Socket.default
         self._port = self._end = 0
         self._peer: Optional[Tuple[Any, int]] = None
-        self._whom = 'all'
+        self._host = ''
         # Is it a network socket, and not one for a file? Is it for datagrams?
         self._crosses = self.family in (sockets.AF_INET, sockets.AF_INET6)
         self._flies = bool(self._crosses and self.type & sockets.SOCK_DGRAM)
+        # The program may wait for datagrams before the socket has a port.
+        self._near = self._pairs(_socket.SOCK_DGRAM) if self._flies else None
 
-    def _becomes(self, end: Any) -> None:
-        os.dup2(end.fileno(), self.fileno(), False)
-        end.close()
+    def _pairs(self, kind: int) -> Any:
+        """Becomes one of a pair of sockets, and returns the other one."""
+        near, far = pair(kind)
+        os.dup2(far.fileno(), self.fileno(), False)
+        far.close()
         super().setblocking(False)
+        return near
 
     def _wait(self, writes: bool = False) -> None:
         def ready() -> bool:
@@ -131,7 +170,8 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
 
     def _heard(self, data: Any) -> Any:
         if not data and self._end in lost:
-            raise OSError(errno.ETIMEDOUT, 'Connection timed out')
+            # Before Python 3.10 these are different exceptions.
+            raise sockets.timeout('timed out') if self._timeout else OSError(errno.ETIMEDOUT, 'Connection timed out')
         return data
 
     def settimeout(self, seconds: Optional[float]) -> None:
@@ -150,22 +190,32 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         return self._timeout != 0
 
     def recv(self, *given: Any) -> Any:
+        if self._flies:
+            return self.recvfrom(*given)[0]
         self._wait()
         return self._heard(super().recv(*given))
 
     def recv_into(self, *given: Any) -> Any:
+        if self._flies:
+            return self.recvfrom_into(*given)[0]
         self._wait()
         return self._heard(super().recv_into(*given))
 
-    def recvfrom(self, *given: Any) -> Any:
+    def recvfrom(self, size: int, *flags: Any) -> Any:
         self._wait()
-        data, address = super().recvfrom(*given)
-        if self._flies:
-            head, data = data.split(b'\n', 1)
-            address = f'127.77.0.{int(head)}', LAB
-        return data, address
+        if not self._flies:
+            return super().recvfrom(size, *flags)
+        data = super().recv(SENDER.size + size, *flags)
+        node, port = SENDER.unpack_from(data)
+        return data[SENDER.size:], (f'127.77.0.{node}', port)
+
+    def recvfrom_into(self, buffer: Any, size: int = 0, *flags: Any) -> Any:    # pylint: disable=keyword-arg-before-vararg
+        data, address = self.recvfrom(size or len(buffer), *flags)
+        buffer[:len(data)] = data
+        return len(data), address
 
     def send(self, data: Any, *flags: Any) -> int:
+        turns.sent += 1
         if self._flies:
             return self.sendto(data, self._peer)
         while True:
@@ -186,7 +236,10 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
             return int(super().sendto(data, *rest))
         host, port = rest[-1][:2]
         other = who(resolve(host))
-        control.say('datagram', other, port, len(data), data=bytes(data))
+        if not self._port:          # an answer comes to this port
+            self.bind(('', 0))
+        turns.sent += 1
+        control.say('datagram', other, port, self._port, len(data), data=bytes(data))
         turns.called = turns.called or other != control.node
         return len(data)
 
@@ -202,6 +255,9 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         sock.settimeout(Socket.default)
         sock._peer = f'127.77.0.{caller}' if caller else '127.0.0.1', 32768 + end % 28000
         sock._port = self._port
+        if not Socket.has_accepted and self._port == LAB:
+            Socket.has_accepted = True
+            control.say('accepts')
         return sock, sock._peer
 
     def connect(self, address: Any) -> None:
@@ -217,10 +273,8 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
             raise OSError(errno.EHOSTUNREACH, 'No route to host')
         if answer[0] != 'there':
             raise ConnectionRefusedError(errno.ECONNREFUSED, 'Connection refused')
-        near, far = pair(_socket.SOCK_STREAM)
         self._end = int(answer[1])
-        ends[self._end] = End(near, other == control.node)
-        self._becomes(far)
+        ends[self._end] = End(self._pairs(_socket.SOCK_STREAM), other == control.node, is_new=True)
 
     def connect_ex(self, address: Any) -> int:
         try:
@@ -237,13 +291,14 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         if who(host) != control.node:
             raise OSError(errno.EADDRNOTAVAIL, 'Cannot assign requested address')
         kind = 'udp' if self._flies else 'tcp'
-        port = port or next(port for port in range(49152, 65536) if (port, kind) not in listeners)
-        known = listeners[port, kind][1]() if (port, kind) in listeners else None
-        if known is not None and known.fileno() >= 0:
-            raise OSError(errno.EADDRINUSE, 'Address already in use')
-        self._port, self._whom = port, 'own' if is_own(host) else 'all'
+        port = port or next(port for port in FREE_PORTS if not listening(port, kind))
+        for other in listening(port, kind):
+            overlaps = other.host == host or other.host in EVERY or host in EVERY
+            if other.is_open() and other.family == self.family and overlaps:
+                raise OSError(errno.EADDRINUSE, 'Address already in use')
+        self._port, self._host = port, host
         if self._flies:
-            self._serve(_socket.SOCK_DGRAM, kind)
+            self._serve(self._near)
 
     def listen(self, *backlog: Any) -> None:
         if not self._crosses:
@@ -251,13 +306,12 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
             return
         if not self._port:
             self.bind(('', 0))
-        self._serve(_socket.SOCK_STREAM, 'tcp')
+        if not any(one.sock() is self for one in listeners):
+            self._serve(self._pairs(_socket.SOCK_STREAM))
 
-    def _serve(self, kind: int, name: str) -> None:
-        near, far = pair(kind)
-        listeners[self._port, name] = near, weakref.ref(self)
-        self._becomes(far)
-        control.say('serves', self._port, name, self._whom)
+    def _serve(self, near: Any) -> None:
+        listeners.append(Listener(near, self, self._port, self._host))
+        report(*listeners[-1].place)
 
     def getsockname(self) -> Any:
         if not self._crosses:
@@ -272,7 +326,7 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         return self._peer
 
     def setsockopt(self, level: int, *rest: Any) -> None:
-        if not self._crosses or level == sockets.SOL_SOCKET:
+        if not self._crosses or level == sockets.SOL_SOCKET and not self._flies:
             super().setsockopt(level, *rest)
 
 
@@ -283,8 +337,8 @@ def come(end: int, caller: int, port: int) -> None:
     ends[end] = End(near, caller == control.node)
     rights = _socket.SOL_SOCKET, _socket.SCM_RIGHTS, array.array('i', [far.fileno()]).tobytes()
     try:
-        listeners[port, 'tcp'][0].sendmsg([ARRIVAL.pack(end, caller)], [rights])
-    except (OSError, KeyError):
+        listening(port, 'tcp')[0].near.sendmsg([ARRIVAL.pack(end, caller)], [rights])
+    except (OSError, IndexError):
         pass                        # nobody listens there any more
     far.close()
 
@@ -311,12 +365,12 @@ def lose(end: int) -> None:
         ends.pop(end).sock.close()
 
 
-def datagram(port: int, caller: int, length: int) -> None:
+def datagram(port: int, sender: int, senders_port: int, length: int) -> None:
     """A datagram arrives."""
-    data = b'%d\n' % caller + control.data(length)
+    data = SENDER.pack(sender, senders_port) + control.data(length)
     try:
-        listeners[port, 'udp'][0].send(data)
-    except (OSError, KeyError):
+        listening(port, 'udp')[0].near.send(data)
+    except (OSError, IndexError):
         pass                        # nobody listens there
 
 
@@ -333,14 +387,21 @@ def read(sock: Any) -> Any:
 def send() -> bool:
     """Passes on what the node has sent. Returns whether the node has called itself."""
     urgent = False
-    for port, kind in list(listeners):
-        if kind == 'tcp' and read(listeners[port, kind][0]) == b'':
-            listeners.pop((port, kind))[0].close()
-            control.say('closes', port)
+    for one in list(listeners):
+        # A forked child may still have the socket. With TCP, our end shows when the last process has closed it.
+        has_closed = read(one.near) == b'' if one.place[1] == 'tcp' else not (one.is_open() or one.is_shared)
+        if has_closed:
+            listeners.remove(one)
+            one.near.close()
+            report(*one.place)
     for number_of, end in list(ends.items()):
         end.write()
         while not end.is_sent:
             data = read(end.sock)
+            if data is None and end.is_new:     # the program may wait until the server sends something
+                control.say('connects', number_of)
+                urgent = urgent or end.own
+            end.is_new = False
             if data is None:
                 break
             control.say('sent', number_of, turns.now, len(data), data=data)
@@ -352,9 +413,15 @@ def send() -> bool:
     return urgent
 
 
+def share() -> None:
+    """This process has forked: its child has the listening sockets, too."""
+    for one in listeners:
+        one.is_shared = True
+
+
 def forget() -> None:
     """Closes the connections in a forked child: its parent keeps them."""
-    for sock in [end.sock for end in ends.values()] + [near for near, _ in listeners.values()]:
+    for sock in [end.sock for end in ends.values()] + [one.near for one in listeners]:
         sock.close()
     ends.clear()
     listeners.clear()

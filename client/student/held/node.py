@@ -1,19 +1,40 @@
 """The life of one node: the student's file, unchanged, as if python3 ran it in a container."""
 import ast
 import builtins
+import gc
 import os
 import sys
 import traceback
 from importlib import machinery
-from importlib.util import decode_source
+from importlib.util import decode_source, find_spec
 from types import ModuleType
-from typing import Any
+from typing import Any, List
 
 from held import processes, waits
 from held.control import control
 from held.turns import turns
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+# The folders of Python's own modules and of the student's. Python starts without those of installed packages.
+ALLOWED = list(sys.path)
+
+
+def statements(tree: Any) -> List[Any]:
+    """All statements, at any depth. `ast.walk` also visits the expressions, which takes longer than compiling them."""
+    found = [tree]
+    for one in found:
+        for block in 'body', 'orelse', 'finalbody', 'handlers', 'cases':
+            found += getattr(one, block, [])
+    return found
+
+
+def report_packages(nodes: List[Any]) -> None:
+    """Reports each imported module that is installed on this machine, and is not part of Python."""
+    names = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
+    names += [node.module or '' for node in nodes if isinstance(node, ast.ImportFrom) and not node.level]
+    for name in sorted({name.split('.')[0] for name in names} - {'__main__', *sys.builtin_module_names}):
+        if not machinery.PathFinder.find_spec(name, ALLOWED) and (name in sys.modules or find_spec(name)):
+            control.say('imports', name)
 
 
 def pauses(text: bytes, path: str) -> Any:
@@ -24,7 +45,9 @@ def pauses(text: bytes, path: str) -> Any:
         line_of, byte = text.count(b'\n', 0, error.start) + 1, text[error.start]
         why = f'Non-UTF-8 code starting with 0x{byte:02x}, but no encoding declared'
         raise SyntaxError(why, (path, line_of, None, None)) from None
-    for loop in [node for node in ast.walk(tree) if isinstance(node, ast.While)]:
+    nodes = statements(tree)
+    report_packages(nodes)
+    for loop in [node for node in nodes if isinstance(node, ast.While)]:
         call: Any = ast.parse('__turn__()').body[0]
         for part in ast.walk(call):
             ast.copy_location(part, loop)
@@ -65,6 +88,7 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
     control.port, control.token, control.node = int(port), token, int(node)
     os.chdir(home)
     os.environ.update(HOSTNAME='node_' + node, HOME=home, HELD=f'{port} {token} {node}')
+    os.environ.update(HELD_FILE=file, HELD_BESIDE=folder)
     if len(home) < 64:              # multiprocessing puts sockets there, whose paths are short
         os.environ['TMPDIR'] = home
     processes.hold(f'{seed} for {node}' + os.environ['HELD_SEED'])
@@ -91,7 +115,9 @@ def load() -> None:
     import argparse
     import asyncio
     import concurrent.futures
+    import encodings.idna
     import logging
+    import multiprocessing.util
     import sched
     import xmlrpc.client
     import xmlrpc.server
@@ -103,3 +129,5 @@ def load() -> None:
         if type(self).log_message is not own:
             log(self, *given)
     setattr(Handler, 'log_request', log_request)
+    if hasattr(gc, 'freeze'):       # from Python 3.7 on. A collection would copy these objects into each forked node
+        gc.freeze()

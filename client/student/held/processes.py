@@ -7,7 +7,7 @@ import random
 import sys
 from typing import Any, Callable, List, Tuple
 
-from held import network
+from held import memory, network
 from held.control import control
 from held.turns import LOOK, TURNS, Task, real, turns
 from held.waits import put
@@ -91,6 +91,7 @@ def fork() -> int:
         begin()
     else:
         turns.alone = False
+        network.share()
         control.ask('forked', child)
     return child
 
@@ -147,8 +148,10 @@ def watch(event: str, given: Tuple[Any, ...]) -> None:
         return
     path, flags = os.path.realpath(given[0]), given[2] or 0
     own = os.path.realpath(os.environ['HOME']) + os.sep, '/dev/', '/proc/'
-    writes = flags & (os.O_WRONLY | os.O_RDWR) and not flags & (os.O_EXCL | os.O_APPEND)
-    if writes and not path.startswith(own):
+    if not flags & (os.O_WRONLY | os.O_RDWR) or path.startswith(own):
+        return
+    memory.written.add(path)
+    if not flags & (os.O_EXCL | os.O_APPEND):
         control.say('unseen', f'writes {path}, which these nodes share, and containers do not')
 
 

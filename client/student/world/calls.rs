@@ -4,10 +4,15 @@ use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, Manner};
 use raft_lab::types::NodeId;
 
-use super::connections::{HeldConnection, HeldMessage, MessageKind, PORT};
+use super::connections::{DatagramPorts, HeldConnection, HeldMessage, MessageKind, PORT};
 use super::{ANSWER_TICKS, Halt, World};
 use crate::student::history::{Exchange, NodeState, RunEvent, Who};
 use crate::student::message::HttpMessage;
+
+/// Shows bytes that are no XML-RPC as a call.
+fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {
+    MethodCall { method: method.to_string(), params: vec![Value::Text(String::from_utf8_lossy(bytes).into_owned())] }
+}
 
 impl World {
     /// A process looks for another node, or calls it at a port. The answer is for `held/network.py`.
@@ -30,8 +35,11 @@ impl World {
             return format!("there {}", 2 * self.connect(Who::Node(own), process, other, port));
         }
         if port != PORT {
-            let why = || format!("{own} calls port {port}; the lab's is {PORT}");
-            self.history.other_port.get_or_insert_with(why);
+            // If the caller serves this port itself, so would the node for which the story answers.
+            let is_served =
+                matches!(state, NodeState::Played(_)) && self.nodes[&own].ports.contains_key(&(port, false));
+            let remark = if is_served { &mut self.history.unseen } else { &mut self.history.other_port };
+            remark.get_or_insert_with(|| format!("{own} calls port {port}; the lab's is {PORT}"));
         }
         "refused".to_string()
     }
@@ -40,6 +48,20 @@ impl World {
         self.counts.next += 1;
         self.connections.insert(self.counts.next, HeldConnection::new(from, caller, to, port));
         self.counts.next
+    }
+
+    /// Gives the connection to the process that serves its port, unless it has it already. Returns that process.
+    pub fn accept(&mut self, number: u64) -> Option<u32> {
+        let connection = self.connections.get_mut(&number).filter(|connection| !connection.answered.is_closed)?;
+        let HeldConnection { from, to, port, called, .. } = *connection;
+        if called != 0 {
+            return Some(called);
+        }
+        let process = *self.nodes.get(&to)?.ports.get(&(port, false))?;
+        connection.called = process;
+        let from = if let Who::Node(from) = from { from.0 } else { 0 };
+        self.tell(to, process, &format!("come {} {from} {port}", 2 * number + 1), b"");
+        Some(process)
     }
 
     /// Takes the bytes that one end of a connection has sent. Empty: that end has closed it.
@@ -72,7 +94,11 @@ impl World {
     fn answered(&mut self, number: u64, at: f64, message: HttpMessage) -> Result<(), Halt> {
         let Some(connection) = self.connections.get_mut(&number) else { return Ok(()) };
         let (from, to) = (connection.from, connection.to);
-        let Some(call) = connection.open.pop_front() else { return Ok(()) };
+        let Some(call) = connection.open.pop_front() else {
+            let (Who::Node(caller), false) = (from, connection.asked.is_closed) else { return Ok(()) };
+            let call = self.begin(Who::Node(to), caller, raw_call("send", &message.bytes), Some((to, at)));
+            return self.send(HeldMessage::new(to, caller, MessageKind::Unasked, call, number, message.bytes));
+        };
         let text = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
         let answer = MethodResponse::read(&message.body).unwrap_or_else(|_| text());
         let has_left = connection.asked.is_closed;
@@ -104,6 +130,11 @@ impl World {
         if is_quiet {
             self.connections.retain(|other, one| *other != number || !one.asked.is_closed || !one.answered.is_closed);
         }
+    }
+
+    /// Whether a message to this node is under way on the connection.
+    fn more_comes(&self, number: u64, to: NodeId) -> bool {
+        self.under_way.iter().any(|message| message.connection == number && message.to == to)
     }
 
     /// Tells the caller, the called node, or both that the connection is closed.
@@ -151,26 +182,38 @@ impl World {
 
     /// Gives the message to its receiver, which acts on it when it next runs.
     pub fn deliver(&mut self, message: HeldMessage) -> Result<(), Halt> {
-        let HeldMessage { connection: number, to, call, .. } = message;
+        let HeldMessage { to, call, .. } = message;
         let length = message.bytes.len();
         match message.kind {
-            MessageKind::Datagram { port } => {
+            MessageKind::Datagram(DatagramPorts { from, to: port }) => {
                 let (now, process) = (self.node(to).now, self.node(to).ports.get(&(port, true)).copied());
                 self.finish(call, process.map(|_| MethodResponse::Value(Value::Bool(true))), Some((to, now)));
                 if let Some(process) = process {
-                    self.tell(to, process, &format!("datagram {port} {} {length}", message.from.0), &message.bytes);
+                    let words = format!("datagram {port} {} {from} {length}", message.from.0);
+                    self.tell(to, process, &words, &message.bytes);
                 }
                 Ok(())
             }
             MessageKind::Answer { goes_on } => {
-                let Some(connection) = self.connections.get(&number) else { return Ok(()) };
-                let (caller, is_closed) = (connection.caller, connection.answered.is_closed);
-                self.tell(to, caller, &format!("hear {} {length}", 2 * number), &message.bytes);
-                self.hang_up(number, !goes_on || is_closed, false);
+                self.deliver_to_caller(&message, goes_on);
+                Ok(())
+            }
+            MessageKind::Unasked => {
+                let now = self.node(to).now;
+                self.finish(call, Some(MethodResponse::Value(Value::Bool(true))), Some((to, now)));
+                self.deliver_to_caller(&message, true);
                 Ok(())
             }
             MessageKind::Call => self.deliver_call(message),
         }
+    }
+
+    fn deliver_to_caller(&mut self, message: &HeldMessage, goes_on: bool) {
+        let HeldMessage { connection: number, to, .. } = *message;
+        let Some(connection) = self.connections.get(&number) else { return };
+        let (caller, is_closed) = (connection.caller, connection.answered.is_closed);
+        self.tell(to, caller, &format!("hear {} {}", 2 * number, message.bytes.len()), &message.bytes);
+        self.hang_up(number, !goes_on || (is_closed && !self.more_comes(number, to)), false);
     }
 
     fn deliver_call(&mut self, message: HeldMessage) -> Result<(), Halt> {
@@ -178,22 +221,15 @@ impl World {
         if let Some(NodeState::Played(manner)) = self.history.nodes.get(&to).copied() {
             return self.play_answer(&message, manner);
         }
+        let process = self.accept(number);
         let Some(connection) = self.connections.get_mut(&number) else { return Ok(()) };
-        let (from, port) = (connection.from, connection.port);
-        let (is_new, has_left, is_over) =
-            (connection.called == 0, connection.asked.is_closed, connection.answered.is_closed);
-        let served = self.nodes.get(&to).and_then(|node| node.ports.get(&(port, false))).copied();
-        let Some(process) = served.filter(|_| !is_over) else {
+        let Some(process) = process else {
             self.finish(call, None, None);
             self.hang_up(number, true, false);
             return Ok(());
         };
         connection.open.push_back(call);
-        if is_new {
-            connection.called = process;
-            let from = if let Who::Node(from) = from { from.0 } else { 0 };
-            self.tell(to, process, &format!("come {} {from} {port}", 2 * number + 1), b"");
-        }
+        let has_left = connection.asked.is_closed && !self.more_comes(number, to);
         self.tell(to, process, &format!("hear {} {}", 2 * number + 1, message.bytes.len()), &message.bytes);
         self.hang_up(number, false, has_left);
         Ok(())
@@ -256,7 +292,10 @@ impl World {
             let is_open = !one.open.is_empty() || self.under_way.iter().any(|message| message.connection == **number);
             one.from == Who::Node(node) && !one.asked.is_closed && is_open
         };
-        self.connections.iter().find(waits).map(|(_, one)| one.to)
+        // A datagram may be a request, or the answer to one.
+        let mut datagrams = self.under_way.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
+        let other = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
+        self.connections.iter().find(waits).map(|(_, one)| one.to).or_else(|| datagrams.find_map(other))
     }
 
     /// The first message under way that is no vote request, as a story names it: `1->3.2`.
@@ -286,13 +325,11 @@ impl World {
         }
     }
 
-    pub fn datagram(&mut self, from: NodeId, to: NodeId, port: u16, data: Vec<u8>) -> Result<(), Halt> {
+    pub fn datagram(&mut self, from: NodeId, to: NodeId, ports: DatagramPorts, data: Vec<u8>) -> Result<(), Halt> {
         self.spend(data.len())?;
-        let text = Value::Text(String::from_utf8_lossy(&data).into_owned());
-        let call = MethodCall { method: "datagram".to_string(), params: vec![text] };
         let now = self.node(from).now;
-        let call = self.begin(Who::Node(from), to, call, Some((from, now)));
-        self.send(HeldMessage::new(from, to, MessageKind::Datagram { port }, call, 0, data))
+        let call = self.begin(Who::Node(from), to, raw_call("datagram", &data), Some((from, now)));
+        self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call, 0, data))
     }
 
     /// Calls a node as the client or the examiner. The call arrives at once.

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use raft_lab::play::{Finding, Members, ReadClaim};
-use raft_lab::text::Strings;
+use raft_lab::text::{Strings, quote, unquote};
 use raft_lab::types::NodeId;
 use raft_lab::types::field::named_node;
+
+use super::{Halt, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallClaim {
@@ -26,11 +28,13 @@ enum What {
     Leads,
     /// Exactly one node leads now, and if a node is given, it is this one.
     Leader(Option<NodeId>),
+    /// The node has this string now, in memory or in a file.
+    Has(String),
     /// A client has appended this string, like `"SET 5"`, and has heard True or not.
     Append(String, bool),
 }
 
-const WORDS: &str = "write leads, a call like request_vote(1, 2) = True, or a text in quotation marks";
+const WORDS: &str = "write leads, a call like request_vote(1, 2) = True, a text in quotation marks, or has \"SET 5\"";
 
 impl ReadClaim for CallClaim {
     fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<CallClaim, String> {
@@ -51,6 +55,9 @@ impl ReadClaim for CallClaim {
             [first, ..] if named_node(first).is_some() => (Some(members.some_nodes(&names)?), said(after)?),
             _ => (None, said(text)?),
         };
+        if matches!(what, What::Has(_)) && (never || by.is_none()) {
+            return Err("has is about some nodes at this moment: write see 2 3: has \"SET 5\"".to_string());
+        }
         Ok(CallClaim { never, by, what })
     }
 }
@@ -60,6 +67,11 @@ fn said(text: &str) -> Result<What, String> {
     let text = text.trim();
     if text == "leads" {
         return Ok(What::Leads);
+    }
+    if let Some(quoted) = text.strip_prefix("has ") {
+        let string = unquote(quoted.trim()).ok().filter(|string| !string.is_empty());
+        let wrong = || "expected a string in quotation marks: has \"SET 5\"".to_string();
+        return string.map(|string| What::Has(string.into_owned())).ok_or_else(wrong);
     }
     let inside = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
     if let Some(inside) = inside {
@@ -109,7 +121,7 @@ impl What {
         match self {
             What::Text(text) => said.contains(text),
             What::Call(call) => plain(said).contains(call),
-            What::Leader(_) => false,
+            What::Leader(_) | What::Has(_) => false,
             What::Leads => said == "leads" || (said.starts_with("is_leader() = ") && !said.contains(": ")),
             What::Append(string, is_ok) => {
                 let answer = said.strip_prefix(&format!("append {string}: "));
@@ -121,7 +133,7 @@ impl What {
     /// A line that does not match but is similar, like the same call with another answer. The error shows it.
     fn is_near(&self, said: &str) -> bool {
         match self {
-            What::Text(_) | What::Leads | What::Leader(_) => false,
+            What::Text(_) | What::Leads | What::Leader(_) | What::Has(_) => false,
             What::Call(call) => said.contains(call.split('(').next().unwrap_or_default()),
             What::Append(string, _) => said.contains(&**string),
         }
@@ -129,6 +141,21 @@ impl What {
 }
 
 impl CallClaim {
+    /// Judges a claim with `has` by asking the nodes. `None`: this is another claim.
+    pub fn judge_memory(&self, world: &mut World) -> Result<Option<Finding>, Halt> {
+        let What::Has(string) = &self.what else { return Ok(None) };
+        for node in self.by.iter().flatten() {
+            if !world.has(*node, string)? {
+                let why = match world.node(*node).runs() {
+                    true => format!("{node} has no {}, neither in memory nor in a file", quote(string)),
+                    false => format!("{node} is down"),
+                };
+                return Ok(Some(Finding::Broken(Vec::new(), why)));
+            }
+        }
+        Ok(Some(Finding::Holds(Vec::new())))
+    }
+
     /// Judges the claim by all lines until now, and by the nodes that lead now.
     pub fn judge<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
         if let What::Leader(node) = self.what {
@@ -230,6 +257,8 @@ mod tests {
             ("1:", "expected what a node says"),
             ("judge: one-vote", "the page itself marks"),
             ("client: append \"SET 5\" redirect", "or unknown"),
+            ("has \"SET 5\"", "write see 2 3: has"),
+            ("1: has SET 5", "expected a string in quotation marks"),
             ("leader 4", "expected a node, 1 to 3"),
         ] {
             let wrong = claim(false, text).unwrap_err();

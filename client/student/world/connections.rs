@@ -58,8 +58,16 @@ pub enum MessageKind {
     Call,
     /// `goes_on`: the connection stays open for more calls.
     Answer { goes_on: bool },
+    /// The called node sends something for which the caller has not asked, like a greeting. It has no answer.
+    Unasked,
     /// It has no answer.
-    Datagram { port: u16 },
+    Datagram(DatagramPorts),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct DatagramPorts {
+    pub from: u16,
+    pub to: u16,
 }
 
 /// A message under way.

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
+use super::connections::DatagramPorts;
+
 /// How long a process may take to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long it may then take for its first message.
@@ -80,11 +82,19 @@ pub enum ProcessMessage {
     /// The process listens on this port. `is_hidden`: at localhost alone.
     Serves { port: u16, is_udp: bool, is_hidden: bool },
     /// The process no longer listens on this port.
-    Closes(u16),
+    Closes { port: u16, is_udp: bool },
+    /// For the first time, the program accepts a connection to the lab's port.
+    Accepts,
+    /// The program has connected this end, and waits before it sends anything.
+    Connects { end: u64 },
     /// Bytes from this end of a connection. Empty: the process has closed it.
     Sent { end: u64, at: f64, data: Vec<u8> },
-    /// A datagram to this port of another node.
-    Datagram { to: NodeId, port: u16, data: Vec<u8> },
+    /// A datagram to another node.
+    Datagram { to: NodeId, ports: DatagramPorts, data: Vec<u8> },
+    /// The answer to the question whether the process has a string.
+    Has(bool),
+    /// The file imports this module, which is not part of Python.
+    Imports(String),
     /// The process has started a child process with this ID.
     Forked(u32),
     /// Asks whether this child process has ended; 0: whether any one has.
@@ -169,9 +179,16 @@ fn read(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         ["serves", port, kind, whom] => {
             ProcessMessage::Serves { port: port.parse().ok()?, is_udp: kind == "udp", is_hidden: whom == "own" }
         }
-        ["closes", port] => ProcessMessage::Closes(port.parse().ok()?),
+        ["closes", port, kind] => ProcessMessage::Closes { port: port.parse().ok()?, is_udp: kind == "udp" },
+        ["accepts"] => ProcessMessage::Accepts,
+        ["connects", end] => ProcessMessage::Connects { end: end.parse().ok()? },
+        ["has", has] => ProcessMessage::Has(has == "1"),
+        ["imports", module] => ProcessMessage::Imports(module.to_string()),
         ["sent", end, at, _] => ProcessMessage::Sent { end: end.parse().ok()?, at: at.parse().ok()?, data },
-        ["datagram", other, port, _] => ProcessMessage::Datagram { to: node(other)?, port: port.parse().ok()?, data },
+        ["datagram", other, to, from, _] => {
+            let ports = DatagramPorts { from: from.parse().ok()?, to: to.parse().ok()? };
+            ProcessMessage::Datagram { to: node(other)?, ports, data }
+        }
         ["forked", process] => ProcessMessage::Forked(process.parse().ok()?),
         ["ended", process] => ProcessMessage::AsksFor(process.parse().ok()?),
         ["unseen", ..] => ProcessMessage::Hides(words[1..].join(" ")),

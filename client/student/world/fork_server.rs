@@ -16,8 +16,7 @@ macro_rules! files {
 }
 
 /// The modules that run in each node before the student's file.
-const HELD: &[(&str, &str)] =
-    files! { "__init__.py" "control.py" "fork_server.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
+const HELD: &[(&str, &str)] = files! { "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
 /// `sitecustomize.py`, for a second Python that a node starts with `multiprocessing`.
 const SECOND: &str = "import os
 if 'HELD' in os.environ:

@@ -1,10 +1,7 @@
 //! Ends a story whose nodes send, print or run too much.
 
-use super::{Counts, Halt, World, not_held};
+use super::{Counts, Halt, Limits, MB, World, not_held};
 
-/// How many bytes the nodes of a story may send and print. The exam allows more.
-const MAX_BYTES: usize = 2 * MB;
-const MB: usize = 1024 * 1024;
 /// How many times the processes of a story may run. Nodes that wake up 20 times per second reach it after half an hour.
 const MAX_TURNS: usize = 100_000;
 const MAX_UNDER_WAY: usize = 1_000;
@@ -21,10 +18,13 @@ impl World {
     /// Counts these bytes, and ends a story that takes too much.
     pub fn spend(&mut self, bytes: usize) -> Result<(), Halt> {
         self.counts.bytes += bytes;
-        let max_bytes = self.max_bytes.unwrap_or(MAX_BYTES);
+        let Limits { bytes: max_bytes, prints: max_prints } = self.limits;
         let limit = match &self.counts {
             Counts { bytes, .. } if *bytes > max_bytes => {
                 format!("the nodes send and print more than {} MB: let them print less, or pause", max_bytes / MB)
+            }
+            Counts { prints, .. } if *prints > max_prints => {
+                format!("the nodes print more than {max_prints} times: let them print less, or pause")
             }
             Counts { turns, .. } if *turns > MAX_TURNS => "the story takes too long: let less time pass".to_string(),
             _ if self.under_way.len() > MAX_UNDER_WAY => format!("more than {MAX_UNDER_WAY} messages are under way"),

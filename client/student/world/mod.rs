@@ -45,6 +45,7 @@ const MOMENT: f64 = 1e-6;
 const TICK: f64 = 0.05;
 /// The most ticks that a node may take for its answers after a message has arrived.
 const ANSWER_TICKS: usize = 20;
+const MB: usize = 1024 * 1024;
 
 /// Why a story cannot go on.
 #[derive(Debug)]
@@ -84,6 +85,8 @@ pub struct HeldNode {
     ports: BTreeMap<(u16, bool), u32>,
     starts: u64,
     flushes: bool,
+    /// It has accepted a connection to the lab's port.
+    pub accepts: bool,
     /// How many of its [`ANSWER_TICKS`] are left.
     answer_ticks: usize,
     /// `None` until it is started.
@@ -101,6 +104,20 @@ impl HeldNode {
     }
 }
 
+/// How much the nodes of a story may send and print.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    bytes: usize,
+    /// How many times they may print. That takes more of the processor's time than the bytes do.
+    prints: usize,
+}
+
+impl Limits {
+    /// The page shows each line.
+    pub const PAGE: Limits = Limits { bytes: 2 * MB, prints: usize::MAX };
+    pub const EXAM: Limits = Limits { bytes: 64 * MB, prints: 50_000 };
+}
+
 /// Counters since the story began.
 #[derive(Default)]
 struct Counts {
@@ -111,6 +128,7 @@ struct Counts {
     /// The last number of a connection or a message.
     next: u64,
     bytes: usize,
+    prints: usize,
     turns: usize,
 }
 
@@ -129,8 +147,8 @@ pub struct World {
     connections: BTreeMap<u64, HeldConnection>,
     cut: Cuts,
     counts: Counts,
-    /// How many bytes the nodes may send and print in this story. `None`: the default of `limits`.
-    pub max_bytes: Option<usize>,
+    /// How much the nodes may send and print in this story.
+    pub limits: Limits,
 }
 
 impl World {
@@ -149,7 +167,7 @@ impl World {
             connections: BTreeMap::new(),
             cut: Cuts::default(),
             counts: Counts::default(),
-            max_bytes: None,
+            limits: Limits::PAGE,
         })
     }
 
@@ -160,7 +178,7 @@ impl World {
         }
         let _ = fs::remove_dir_all(self.folder());
         self.story += 1;
-        self.max_bytes = None;
+        self.limits = Limits::PAGE;
         (self.history, self.page_writer, self.counts) = (History::default(), PageWriter::default(), Counts::default());
         self.nodes.clear();
         self.under_way.clear();

@@ -105,18 +105,22 @@ impl World {
                     (node.now, node.called) = (node.now.max(now), node.called || called);
                     return Ok(true);
                 }
-                ProcessMessage::Ended | ProcessMessage::Hello(..) => return Ok(false),
+                ProcessMessage::Ended | ProcessMessage::Hello(..) | ProcessMessage::Has(_) => return Ok(false),
                 ProcessMessage::NotHeld(why) => return not_held(format!("{id} {why}")),
                 ProcessMessage::Prints { at, data } => {
+                    self.counts.prints += 1;
                     self.spend(data.len())?;
                     self.prints(id, at, &data);
                 }
                 ProcessMessage::Flushes => self.node(id).flushes = true,
+                ProcessMessage::Accepts => self.node(id).accepts = true,
+                ProcessMessage::Imports(module) => _ = self.history.packages.insert(plain(&module)),
+                ProcessMessage::Connects { end } => _ = self.accept(end / 2),
                 ProcessMessage::Hides(does) => {
                     self.history.unseen.get_or_insert(format!("{id} {}", plain(&does)));
                 }
                 ProcessMessage::Sent { end, at, data } => self.sent(end / 2, end % 2 == 1, at, &data)?,
-                ProcessMessage::Datagram { to, port, data } => self.datagram(id, to, port, data)?,
+                ProcessMessage::Datagram { to, ports, data } => self.datagram(id, to, ports, data)?,
                 ProcessMessage::Serves { port, is_udp, is_hidden } => {
                     if (port, is_udp) == (PORT, false) {
                         let serves = if is_hidden { NodeState::ServesLocalhost } else { NodeState::Serves(PORT) };
@@ -124,7 +128,7 @@ impl World {
                     }
                     self.node(id).ports.insert((port, is_udp), process.pid);
                 }
-                ProcessMessage::Closes(port) => _ = self.node(id).ports.remove(&(port, false)),
+                ProcessMessage::Closes { port, is_udp } => _ = self.node(id).ports.remove(&(port, is_udp)),
                 ProcessMessage::Seeks(other, port) => process.say(&self.look_for(id, process.pid, other, port)),
                 ProcessMessage::Forked(child) => {
                     let begins = |why| not_held(format!("{id} starts a process that does not begin: {why}"));
@@ -181,8 +185,11 @@ impl World {
             return Ok(false);
         }
         self.pass(next);
-        let arrived: Vec<HeldMessage> = self.under_way.extract_if(.., |message| message.arrives <= next).collect();
-        arrived.into_iter().try_for_each(|message| self.deliver(message))?;
+        // One at a time: a connection closes only after its last message.
+        while let Some(place) = self.under_way.iter().position(|message| message.arrives <= next) {
+            let message = self.under_way.remove(place);
+            self.deliver(message)?;
+        }
         if next == asks {
             self.ask_who_leads()?;
         }
@@ -230,6 +237,19 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Whether a process of the node has this text in memory or in a file, see `held/memory.py`.
+    pub fn has(&mut self, id: NodeId, text: &str) -> Result<bool, Halt> {
+        for process in self.node(id).processes.iter_mut().flatten() {
+            process.send(format!("has {}\n{text}", text.len()).as_bytes());
+            match process.hear() {
+                ProcessMessage::Has(true) => return Ok(true),
+                ProcessMessage::Has(false) => {}
+                _ => return not_held(format!("the memory of {id} cannot be searched")),
+            }
+        }
+        Ok(false)
     }
 
     /// Asks each node that serves whether it leads.

@@ -154,6 +154,7 @@ fn a_story_says_what_a_students_node_cannot_do() {
         ("lab 3\ndeliver 1->2", "no such message is under way"),
         ("lab 3\ncrash 1\ntimer 1", "node_1 is down"),
         ("lab 3\nsee 1: is_leader() = True", "node_1 has printed no such line"),
+        ("lab 3\nsee 1: has \"SET 5\"", "node_1 has no \"SET 5\", neither in memory nor in a file"),
     ] {
         let printed = play(GOOD, story, false);
         assert!(printed.contains(why), "{story}: {printed}");
@@ -186,6 +187,25 @@ serving = threading.Thread(target=server.serve_forever)\nserving.start()\n";
         ),
         ("class Clock:\n    now = time.monotonic\nprint(Clock().now() > 0)", "node_1 prints True"),
         ("sys.stdout.write('no end')", "node_1 prints no end"),
+        // Python's server would compress such a long answer.
+        (
+            "server.register_function(lambda: ['SET 5'] * 99, 'log')\ntime.sleep(1)\nServerProxy('http://node_2:1234').log()",
+            "node_2 log() = ['SET 5', 'SET 5',",
+        ),
+        (
+            "here, there = socket.socket(), socket.socket()\nhere.bind(('localhost', 99)); here.listen()
+there.bind((socket.gethostname(), 99)); there.listen()
+threading.Thread(target=lambda: there.accept()[0].sendall(b'hello')).start()\ntime.sleep(1)
+if sys.argv[1] == '2': print('reads', socket.create_connection(('node_1', 99)).recv(9))",
+            "node_2 prints reads b'hello'",
+        ),
+        // The answer has come when the short sleeps end.
+        (
+            "time.sleep(1); time.sleep(0.001); got = []
+threading.Thread(target=lambda: got.append(ServerProxy('http://node_2:1234').seven())).start()
+time.sleep(0.04); print('got', got)",
+            "node_1 prints got [7]",
+        ),
         (
             "time.sleep(int(sys.argv[1]))\nif sys.argv[1] == '1': server.shutdown(); server.server_close(); time.sleep(9)
 else:\n    try: ServerProxy('http://node_1:1234').seven()\n    except ConnectionRefusedError: print('refused')",
