@@ -21,12 +21,16 @@ const SILENCE: f64 = 25.0;
 /// Each rule has two lines: what the lab asks for, and a question that leads to the bug.
 const ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   Look at what request_vote() remembers: the candidate, or the term in which it voted?";
+const KEEPS_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
+  A heartbeat has come between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
 const OWN_VOTE: &str = "A candidate votes for itself: that is its one vote of this term.
   Does request_vote() look at the vote that the node gave to itself?";
 pub const MAJORITY: &str = "A candidate leads with a majority of the three votes: two, its own included.
   Which answers of request_vote() does the candidate count, and with what does it compare their number?";
 const HONEST: &str = "The client hears True only when the entry is committed: when a majority has taken it.
   Does leader_receive_log() look at what the followers answered?";
+const NO_FOLLOWER: &str = "The client hears True only when the entry is committed: when two of the three nodes have it.
+  The leader reaches no follower. Does it count a failed call as a yes, or compare with the nodes that answer?";
 pub const STARTS: &str = "Each node serves is_leader() by XML-RPC, at port 1234 of every address (0.0.0.0).
   What does python3 FILE 1 print, in a terminal?";
 pub const ANSWERS: &str = "Each of the lab's four methods returns an answer.
@@ -35,6 +39,8 @@ const GOES_ON: &str = "Who hears no heartbeat for 6 to 10 s stands for election.
   Has a thread ended with an exception, or does it wait for something that never comes?";
 pub const REACHES: &str = "The leader sends each string to all followers that run. Then the client hears True.
   Which heartbeat carries the pending entry, and to whom?";
+
+pub const ONLY_PYTHON: &str = "the lab forbids modules that are not part of Python";
 
 #[derive(Clone, Debug)]
 pub struct ProofLine {
@@ -114,8 +120,12 @@ impl History {
         for (place, (second, (term, candidate))) in votes.iter().enumerate() {
             let first = votes[..place].iter().find(|(_, (same, other))| same == term && other != candidate);
             if let Some((first, _)) = first {
-                let proof = [(*first, "its vote"), (*second, "the second: must be False")];
-                return BrokenRule::new(node, ONE_VOTE, format!("{node} votes twice in term {term}"), proof);
+                let between = self.between(first.at..).take_while(|call| call.at < second.at);
+                let beat = between.filter(|call| call.to == node).find(|call| call.call.method == "heartbeat");
+                let rule = if beat.is_some() { KEEPS_VOTE } else { ONE_VOTE };
+                let proof = [(*first, "its vote")].into_iter().chain(beat.map(|beat| (beat, "")));
+                let proof = proof.chain([(*second, "the second: must be False")]);
+                return BrokenRule::new(node, rule, format!("{node} votes twice in term {term}"), proof);
             }
             let own = calls.clone().filter(|call| is_own(call) && vote_request(call) == Some((*term, node)));
             // Some candidates vote for themselves with a call, which may come after those to the others.
@@ -198,10 +208,15 @@ impl History {
         if carry.iter().any(|call| call.is_taken() || call.ended.is_none()) {
             return None;
         }
-        let rule = if carry.is_empty() { REACHES } else { HONEST };
+        let is_stopped =
+            |(node, state): (&NodeId, &NodeState)| *node == client.to || matches!(state, NodeState::Stopped);
+        let (rule, why) = match carry.is_empty() {
+            true if self.nodes.iter().all(is_stopped) => (NO_FOLLOWER, "both followers are stopped"),
+            true => (REACHES, "no follower took the string"),
+            false => (HONEST, "no follower took the string"),
+        };
         let proof = carry.into_iter().take(4).map(|call| (call, "")).chain([(client, "this must not be True")]);
-        let what = "the client hears True, though no follower took the string".to_string();
-        BrokenRule::new(client.to, rule, what, proof)
+        BrokenRule::new(client.to, rule, format!("the client hears True, though {why}"), proof)
     }
 
     /// The node listens at localhost alone, so other containers could not call it.
@@ -285,9 +300,16 @@ impl History {
         let ended = self.thread_ended.iter().find(has_ended);
         let ended = ended.map(|(node, _)| format!("a thread of {node} has ended with an exception"));
         let custom = self.between(0.0..).find(|call| call.is_custom() && call.ended.is_some());
-        let custom = custom.map(|call| format!("its nodes have calls of their own, like {call}"));
+        let custom =
+            custom.map(|call| format!("its nodes have calls of their own, like {call} ({})", call.of_the_lab()));
         let unseen = self.unseen.clone().or(custom).map(|why| format!("{why}: not all of it can be judged"));
-        ended.into_iter().chain(unseen).collect::<Vec<_>>().join("; ")
+        ended.into_iter().chain(unseen).chain(self.forbidden_imports()).collect::<Vec<_>>().join("; ")
+    }
+
+    /// A warning if the file imports packages that happen to be installed on this machine.
+    pub fn forbidden_imports(&self) -> Option<String> {
+        let names = self.packages.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        (!names.is_empty()).then(|| format!("it imports {names}: {ONLY_PYTHON}"))
     }
 }
 

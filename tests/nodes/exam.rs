@@ -5,7 +5,9 @@
 
 mod ends;
 mod held;
+mod hints;
 mod live;
+mod same_log;
 mod teacher;
 
 use std::process::{Command, Output, Stdio};
@@ -99,9 +101,11 @@ fn judge<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed
     let mut rows = text.lines().map(|row| row.split(',').map(str::to_string).collect::<Vec<_>>());
     let head = rows.next().unwrap_or_else(|| panic!("no rows: {report}"));
     let count = head.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("{head:?}"));
+    // After `ok` comes `findings`, which may have commas, and then `same-log`.
+    let cells = |row: &[String]| [&row[1..count], &row[row.len() - (head.len() - count - 2)..]].concat();
     let name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();
-    let rows = rows.map(|row| (name(&row[0]), row[1..count].to_vec())).collect();
-    Verdicts { checks: head[1..count].to_vec(), rows, report }
+    let rows = rows.map(|row| (name(&row[0]), cells(&row))).collect();
+    Verdicts { checks: cells(&head), rows, report }
 }
 
 impl Verdicts {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::result::{CheckResult, Objection};
-use super::{runs, single_node, start};
+use super::{runs, same_log, single_node, start, votes};
 use crate::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,26 +27,29 @@ const fn check(group: Group, name: &'static str, play: fn(&mut World) -> CheckRe
     Check { name, group, play }
 }
 
-pub const CHECKS: [Check; 14] = [
+pub const CHECKS: [Check; 15] = [
     check(Group::Start, "starts", start::starts),
     check(Group::Lab, "typical-run", runs::typical),
     check(Group::Lab, "split-vote", runs::split_vote),
     check(Group::Lab, "dead-leader", runs::dead_leader),
     check(Group::Lab, "dead-follower", runs::dead_follower),
-    check(Group::Harder, "votes", single_node::votes),
+    check(Group::Harder, "same-log", same_log::same_log),
+    check(Group::Harder, "votes", votes::votes),
     check(Group::Harder, "majority", single_node::majority),
     check(Group::Harder, "honest-answers", single_node::honest_answers),
     check(Group::Harder, "one-follower", single_node::one_follower),
     check(Group::Harder, "mid-round", single_node::mid_round),
     check(Group::Harder, "survives", runs::survives),
     check(Group::Harder, "output", runs::output),
-    check(Group::Note, "old-term", single_node::old_term),
+    check(Group::Note, "old-term", votes::old_term),
     check(Group::Note, "alone", runs::alone),
 ];
 
 pub struct JudgedCheck {
     pub check: &'static Check,
     pub result: CheckResult,
+    /// A warning about the file that does not change the grade.
+    pub warning: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

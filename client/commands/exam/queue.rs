@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::unpoisoned;
 
-use super::checks::{CHECKS, Check, JudgedCheck};
+use super::checks::{CHECKS, Check, Group, JudgedCheck};
 use super::result::{Objection, unknown};
 use super::story;
 use crate::reach::thread::start_thread;
@@ -127,14 +127,16 @@ impl CheckQueue {
         if check.name != first.name {
             results.push(match starts {
                 true => self.play(file, check, nodes),
-                false => JudgedCheck { check, result: unknown("needs nodes that start") },
+                false => JudgedCheck { check, result: unknown("needs nodes that start"), warning: None },
             });
         }
         results
     }
 
     fn play(&self, file: &FileToJudge, check: &'static Check, nodes: &mut StudentPlayer) -> JudgedCheck {
+        nodes.world().clear();
         let mut result = (check.play)(nodes.world());
+        let warning = nodes.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
         if let Err(Objection::Fail(fail)) = &mut result {
             let (began, left) = (Instant::now(), *unpoisoned(file.left.lock()));
             story::shorten(nodes, fail, began + left.min(SHORTEN_STORY));
@@ -145,6 +147,6 @@ impl CheckQueue {
                 fail.page = story::page(nodes, fail);
             }
         }
-        JudgedCheck { check, result }
+        JudgedCheck { check, result, warning }
     }
 }

@@ -6,12 +6,12 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckResult, Objection, proof_lines, unknown};
-use super::single_node::answers_votes;
 use super::start::{serves, serving};
 use super::trial::{ELECTION, STRING, Trial};
+use super::votes::answers_votes;
 use crate::student::ALL;
 use crate::student::history::Exchange;
-use crate::student::rules::{ANSWERS, ProofLine, REACHES};
+use crate::student::rules::{ANSWERS, MAJORITY, ProofLine, REACHES};
 use crate::student::world::World;
 
 /// The lab's election timeouts and times between heartbeats, in seconds, with some margin for the calls.
@@ -82,7 +82,7 @@ fn elections(trial: &Trial) -> Vec<ProofLine> {
 }
 
 /// Starts the nodes, and waits for a leader. Only the typical run fails if there is none.
-fn elected<'a>(world: &'a mut World, lines: &[&str]) -> Result<(Trial<'a>, NodeId), Objection> {
+pub fn elected<'a>(world: &'a mut World, lines: &[&str]) -> Result<(Trial<'a>, NodeId), Objection> {
     let mut trial = serving(world, lines)?;
     let Some(leader) = trial.leader()? else {
         return trial.unknown(format!("its nodes elect no leader in {:.0} s", trial.election_limit()));
@@ -225,11 +225,16 @@ pub fn split_vote(world: &mut World) -> CheckResult {
         if trial.now() - began > SPLIT_ENDS * trial.election_limit() {
             let end = ["nobody leads", "the elections still go on", "both lead"][trial.leaders().len().min(2)];
             let what = format!("two nodes stand at once, and after {:.0} s {end}", trial.now() - began);
-            let (rule, claim) = match trial.leaders().len() {
-                1 => (LEADER_STAYS, no_more_elections(&trial)),
+            let mut proof = elections(&trial);
+            let (rule, claim) = match (trial.leaders().len(), unused_majority(&trial)) {
+                (1, _) => (LEADER_STAYS, no_more_elections(&trial)),
+                (0, Some(vote)) => {
+                    proof.retain(|line| line.at > vote.at);
+                    proof.push(vote.proof_line("two votes with its own: it must lead"));
+                    (MAJORITY, "see leader".to_string())
+                }
                 _ => (SPLIT, "see leader".to_string()),
             };
-            let proof = elections(&trial);
             answers_votes(&mut trial)?;
             return trial.fail(rule, what, proof, &claim);
         }
@@ -238,6 +243,13 @@ pub fn split_vote(world: &mut World) -> CheckResult {
     let last = trial.calls(0.0, Exchange::is_vote).last().and_then(|call| Some(call.call.params.first()?.to_string()));
     let (leader, last) = (leaders[0], last.unwrap_or_default());
     Ok(format!("two stand at once in term {term}; {leader} leads from term {last}"))
+}
+
+/// The last vote that a candidate has got from another node, if no node has ever led.
+fn unused_majority<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
+    let leads = |call: &Exchange| call.leads() || (call.call.method == "is_leader" && call.is_yes());
+    let has_led = trial.world.history.calls.iter().any(leads);
+    trial.calls(0.0, |call| call.is_vote() && call.is_yes()).pop().filter(|_| !has_led)
 }
 
 /// Lets the node's own time pass until it asks for a vote. Its earlier calls are answered.
@@ -317,7 +329,7 @@ pub fn alone(world: &mut World) -> CheckResult {
 pub fn output(world: &mut World) -> CheckResult {
     // First the node only votes, and loses an election. So no other event explains its lines.
     let mut trial = serving(world, &["play 2 refuses", "play 3 refuses"])?;
-    let asked = trial.ask_for_a_vote(5, 2)?;
+    let asked = trial.ask_for_a_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
     trial.wait_for_election(|trial| !trial.calls(0.0, Exchange::is_vote).is_empty())?;
     trial.sleep(1.5)?;

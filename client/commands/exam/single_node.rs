@@ -1,19 +1,17 @@
 //! Implements the checks that run one node of the student. The exam answers for the other two, so it can choose the
 //! worst moments.
 
-use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckResult, Objection, proof_lines};
 use super::start::serving;
 use super::trial::{ELECTION, STRING, Trial};
+use super::votes::{OWN, REFUSE, answers_votes, vote_requests};
 use crate::student::history::Exchange;
 use crate::student::rules::{MAJORITY, ProofLine};
 use crate::student::world::World;
 
-const OWN: NodeId = NodeId(1);
 const OTHERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
-const REFUSE: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 const VOTE: [&str; 2] = ["play 2 votes", "play 3 votes"];
 /// How many elections the node loses before it wins one.
 const LOST: usize = 3;
@@ -22,8 +20,6 @@ const JUST_BEFORE: f64 = 0.03;
 /// How many times `timer` lets the leader's time pass until a message to another node is under way.
 const QUESTIONS: usize = 5;
 
-const NEW_TERM: &str = "A vote belongs to its term. A newer term brings a new vote.
-  What does request_vote() do with its memory of the last vote when a newer term comes?";
 const AGAIN: &str = "An election that nobody wins is followed by another one, after a new random timeout.
   Who starts the election timer again when an election is lost?";
 const ONE_IS_ENOUGH: &str =
@@ -31,96 +27,6 @@ const ONE_IS_ENOUGH: &str =
   How many answers does the leader want before it commits, and does it count itself?";
 const MID_ROUND: &str = "The leader passes each committed string on to all followers that run.
   A string may come while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
-const HONEST: &str = "no True without a follower";
-const OLD_TERM: &str = "A vote for an older term is refused.
-  Does request_vote() compare the terms?";
-
-/// Asks for a vote. If the answer is a text or a list, for instance, the check cannot be judged.
-fn ask(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, Objection> {
-    let asked = trial.ask_for_a_vote(term, candidate)?;
-    match &asked.answer {
-        // An exception or no answer counts as a refusal.
-        None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
-            Ok(asked)
-        }
-        _ => asked.custom_call(),
-    }
-}
-
-/// Starts a node that gives its vote in term 5 to node_2. That is the first call that it gets.
-fn voter(world: &mut World) -> Result<(Trial<'_>, Exchange), Objection> {
-    let mut trial = serving(world, &REFUSE)?;
-    let first = ask(&mut trial, 5, 2)?;
-    if first.is_yes() { Ok((trial, first)) } else { trial.unknown(format!("no first vote: {first}")) }
-}
-
-/// Ends the check without a verdict if the node does not answer vote requests as the lab's nodes do. Some nodes answer
-/// later, with a call: this waits 1 s, so that [`Trial::fail`] sees that call.
-pub fn answers_votes(trial: &mut Trial) -> Result<(), Objection> {
-    if trial.ended().is_some() {
-        return Ok(());
-    }
-    trial.aside(|trial| {
-        ask(trial, 99, 2)?;
-        trial.sleep(1.0)
-    })
-}
-
-/// Ends the check without a verdict if the node's own vote request does not begin with the term. The lab's requests do,
-/// and ours: such a node misunderstands them.
-fn term_comes_first(trial: &mut Trial) -> Result<(), Objection> {
-    let own = Value::Int(OWN.0 as i64);
-    trial.aside(|trial| match vote_requests(trial, 0.0).as_deref() {
-        Ok([asked, ..]) => match &asked.call.params[..] {
-            [first @ Value::Int(_), .., last] if *first != own || *last == own => Ok(()),
-            _ => asked.custom_call(),
-        },
-        _ => Ok(()),
-    })
-}
-
-fn votes_once(trial: &mut Trial) -> Result<(), Objection> {
-    let Some(found) = trial.world.history.two_votes(OWN) else { return Ok(()) };
-    term_comes_first(trial)?;
-    trial.fail(found.rule, found.what, found.proof, "")
-}
-
-pub fn votes(world: &mut World) -> CheckResult {
-    let (mut trial, first) = voter(world)?;
-    let second = ask(&mut trial, 5, 3)?;
-    votes_once(&mut trial)?;
-    for term in [6, 7] {
-        let new = ask(&mut trial, term, 3)?;
-        if !new.is_yes() {
-            term_comes_first(&mut trial)?;
-            let remark = "nobody else asks in this term: this must be True";
-            let proof = vec![first.proof_line(""), second.proof_line(""), new.proof_line(remark)];
-            let claim = format!("see 1: {} = True", new.asks());
-            return trial.fail(NEW_TERM, format!("{OWN} does not vote in term {term}"), proof, &claim);
-        }
-    }
-    // Both others refuse, so as a candidate it has one vote: its own.
-    let since = trial.now();
-    let Ok(asked) = vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
-    term_comes_first(&mut trial)?;
-    let Some(Value::Int(term)) = asked[0].call.params.first() else { return asked[0].custom_call() };
-    // The candidate may still be counting its votes.
-    trial.sleep(1.0)?;
-    ask(&mut trial, *term, 2)?;
-    votes_once(&mut trial)?;
-    Ok("one vote per term, and its own when it stands".to_string())
-}
-
-/// Waits until the node is a candidate: both others have answered its vote requests. Returns these requests.
-fn vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, Objection> {
-    let asked = |trial: &Trial| {
-        trial.calls(since, |call| call.is_vote() && call.ended.is_some()).into_iter().cloned().collect()
-    };
-    match trial.wait_for_election(|trial| Vec::len(&asked(trial)) >= 2)? {
-        true => Ok(asked(trial)),
-        false => trial.unknown(format!("it does not ask both others for a vote in {:.0} s", trial.election_limit())),
-    }
-}
 
 pub fn majority(world: &mut World) -> CheckResult {
     let mut trial = serving(world, &REFUSE)?;
@@ -170,6 +76,16 @@ fn leader(world: &mut World) -> Result<Trial<'_>, Objection> {
 }
 
 pub fn honest_answers(world: &mut World) -> CheckResult {
+    // A FAIL of one run counts even if the other one cannot be judged.
+    match (followers_refuse(world), followers_are_stopped(world)) {
+        (Err(fail @ Objection::Fail(_)), _) | (_, Err(fail @ Objection::Fail(_))) => Err(fail),
+        (refuse, stopped) => {
+            refuse.and(stopped).map(|()| "no True if both followers refuse, or are stopped".to_string())
+        }
+    }
+}
+
+fn followers_refuse(world: &mut World) -> Result<(), Objection> {
     let mut trial = leader(world)?;
     trial.between_beats()?;
     trial.tell("play 2 full")?;
@@ -177,20 +93,32 @@ pub fn honest_answers(world: &mut World) -> CheckResult {
     let client = trial.append(OWN, STRING)?;
     // This waits for the answers to heartbeats that are under way. They are refused, too.
     trial.sleep(1.0)?;
-    let Some(found) = trial.world.history.untaken(&client) else { return Ok(HONEST.to_string()) };
+    let Some(found) = trial.world.history.untaken(&client) else { return Ok(()) };
     trial.can_see(0.0, STRING)?;
-    if trial.refuses_a_heartbeat(OWN)? {
-        return trial.fail(found.rule, found.what, found.proof, "");
+    // In some files heartbeat() never returns False, so a leader need not understand it.
+    match trial.refuses_a_heartbeat(OWN)? {
+        true => trial.fail(found.rule, found.what, found.proof, ""),
+        false => Ok(()),
     }
-    // In some files heartbeat() never returns False, so a leader need not understand it. For these the followers are
-    // stopped instead.
+}
+
+fn followers_are_stopped(world: &mut World) -> Result<(), Objection> {
     let mut trial = leader(world)?;
     trial.tell("crash 2 3")?;
-    let client = trial.append(OWN, STRING)?;
-    match trial.world.history.untaken(&client) {
-        Some(found) => trial.fail(found.rule, found.what, found.proof, ""),
-        None => Ok(HONEST.to_string()),
+    // The second string comes when the leader has noticed that its heartbeats fail.
+    for text in [STRING, "ADD 1"] {
+        let client = trial.append(OWN, text)?;
+        if let Some(found) = trial.world.history.untaken(&client) {
+            return trial.fail(found.rule, found.what, found.proof, "");
+        }
+        if text == STRING {
+            trial.calm()?;
+        }
+        if client.ended.is_none() || trial.leaders() != [OWN] {
+            break;
+        }
     }
+    Ok(())
 }
 
 pub fn one_follower(world: &mut World) -> CheckResult {
@@ -277,18 +205,4 @@ fn reach(trial: &mut Trial, moment: Moment) -> Result<bool, Objection> {
         }
     }
     Ok(false)
-}
-
-/// This is a note: the lab's template does not ask for it.
-pub fn old_term(world: &mut World) -> CheckResult {
-    let (mut trial, first) = voter(world)?;
-    trial.claim("see 1: request_vote(5, 2) = True")?;
-    let old = ask(&mut trial, 3, 3)?;
-    if old.is_yes() {
-        term_comes_first(&mut trial)?;
-        let proof = vec![first.proof_line(""), old.proof_line("an older term")];
-        let what = format!("{OWN} votes in term 3 after term 5");
-        return trial.fail(OLD_TERM, what, proof, "never 1: request_vote(3, 3) = True");
-    }
-    Ok("no vote for an older term".to_string())
 }

@@ -4,9 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use super::result::{CheckResult, Objection, fail, unknown};
+use super::submissions::is_zip;
 use super::trial::Trial;
 use crate::student::history::{Exchange, NodeState, Who};
-use crate::student::rules::STARTS;
+use crate::student::rules::{ONLY_PYTHON, STARTS};
 use crate::student::world::World;
 
 /// How many seconds a node may take until it serves, by its own clock.
@@ -14,10 +15,16 @@ const SERVES: f64 = 15.0;
 const HANDED_IN: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
+const ACCEPTS: &str = "Each node serves is_leader() by XML-RPC, at port 1234 of every address (0.0.0.0).
+  Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
+
 pub fn starts(world: &mut World) -> CheckResult {
     // If a student's folder has no Python file, `submissions` lists the folder itself.
     if world.file.is_dir() {
         return fail(HANDED_IN, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
+    }
+    if is_zip(&world.file) {
+        return unknown("handed in as .zip: unpack it");
     }
     let hint = hint(world, "");
     match (Trial::begin(world, &[]).and_then(|mut trial| serves(&mut trial)), hint) {
@@ -48,24 +55,28 @@ pub fn serves(trial: &mut Trial) -> CheckResult {
     let Some(node) = trial.ended().or_else(|| silent(trial)) else {
         return Ok("each node answers is_leader()".to_string());
     };
+    let accepts = trial.world.node(node).accepts;
     let history = &trial.world.history;
     let asked = history.calls.iter().rev().find(|call| call.to == node && call.from == Who::Examiner);
-    let does = match history.nodes.get(&node) {
-        None | Some(NodeState::Stopped) => "ends by itself",
+    let (rule, does) = match history.nodes.get(&node) {
+        None | Some(NodeState::Stopped) => (STARTS, "ends by itself"),
         Some(NodeState::Starting) if let Some(port) = trial.world.port(node) => {
             return unknown(format!("{node} serves port {port}; the lab's is 1234"));
         }
+        Some(NodeState::Starting) => (STARTS, "does not answer is_leader(): it never opens port 1234"),
+        _ if !accepts => (ACCEPTS, "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()"),
         _ if asked.is_some_and(Exchange::returned_nothing) => {
-            "returns nothing from is_leader(): it must return True or False"
+            (STARTS, "returns nothing from is_leader(): it must return True or False")
         }
-        _ => "does not answer is_leader()",
+        _ => (STARTS, "does not answer is_leader()"),
     };
     let exception = trial.exception(|own| own == node);
     let hint = hint(trial.world, exception.as_ref().map_or("", |step| &step.text));
-    let proof = if exception.is_some() { Vec::new() } else { Vec::from_iter(asked.map(|call| call.proof_line(""))) };
-    let proof = proof.into_iter().chain(trial.last_line().filter(|_| exception.is_none())).collect();
+    // The last line of a node may say why it has ended. That of a running node is about something else.
+    let last_line = trial.last_line(node).filter(|_| trial.ended().is_some());
+    let proof = asked.map(|call| call.proof_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
     let what = format!("{node} {does}{}", hint.map_or(String::new(), |hint| format!(": {hint}")));
-    trial.fail(STARTS, what, proof, "see leader")
+    trial.fail(rule, what, proof.collect(), "see leader")
 }
 
 /// Why the file does not run, if the file itself or the printed exception shows it.
@@ -80,6 +91,8 @@ fn hint(world: &World, exception: &str) -> Option<String> {
         Some(format!("Python {} cannot read the file", world.python.version))
     } else if let Some(name) = missing_file(exception).filter(|name| world.file.with_file_name(name).exists()) {
         Some(format!("the lab takes one file, and {name} lies beside it"))
+    } else if exception.starts_with("ModuleNotFoundError") {
+        Some(ONLY_PYTHON.to_string())
     } else if !calls.iter().any(|call| text.contains(call)) {
         Some("the file has none of the lab's four calls. Is it for another lab?".to_string())
     } else {

@@ -7,6 +7,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
+use crate::student::is_python;
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
@@ -40,17 +41,20 @@ impl Submissions {
         self.files.iter().map(|file| path::absolute(file).map_err(|error| wrong(file, error))).collect()
     }
 
-    /// Adds this file, or all Python files in this folder. If it has none, each folder in it is a student's.
+    /// Adds this file, or all Python files and zip archives in this folder. If it has no `.py`, each folder in it is a
+    /// student's, too.
     fn add(&mut self, name: &str) -> Result<(), Failure> {
         let path = Path::new(name);
         if !fs::metadata(path).map_err(|error| unreadable(path, &error))?.is_dir() {
             return self.judge(path.to_owned());
         }
-        let Folder { files, folders } = Folder::read(path)?;
-        let files: Vec<PathBuf> = files.into_iter().filter(|file| is_python(file)).collect();
-        let Some(last) = files.last() else {
+        let Folder { mut files, folders } = Folder::read(path)?;
+        files.retain(|file| is_python(file) || is_zip(file));
+        let is_py = |file: &PathBuf| file.extension().is_some_and(|end| end.eq_ignore_ascii_case("py"));
+        let Some(last) = files.last().filter(|_| files.iter().any(is_py)) else {
             let before = self.files.len();
             folders.into_iter().try_for_each(|folder| self.add_student(folder))?;
+            files.into_iter().try_for_each(|file| self.judge(file))?;
             let any = self.files[before..].iter().any(|found| found.is_file());
             return if any { Ok(()) } else { Err(Failure::Usage(format!("{name} holds no Python file"))) };
         };
@@ -141,8 +145,8 @@ impl Folder {
     }
 }
 
-fn is_python(file: &Path) -> bool {
-    file.extension().is_some_and(|end| end.eq_ignore_ascii_case("py"))
+pub fn is_zip(file: &Path) -> bool {
+    file.extension().is_some_and(|end| end.eq_ignore_ascii_case("zip"))
 }
 
 /// The first of these files, with paths from this folder.

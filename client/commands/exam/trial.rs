@@ -161,8 +161,8 @@ impl<'a> Trial<'a> {
         Ok(last)
     }
 
-    pub fn ask_for_a_vote(&mut self, term: i64, candidate: u64) -> Result<Exchange, Objection> {
-        self.tell(&format!("vote 1 {term} {candidate}"))?;
+    pub fn ask_for_a_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<Exchange, Objection> {
+        self.tell(&format!("vote {} {term} {candidate}", voter.0))?;
         self.answer(10.0)
     }
 
@@ -316,10 +316,10 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// The last line that was printed.
-    pub fn last_line(&self) -> Option<ProofLine> {
+    /// The last line that this node has printed.
+    pub fn last_line(&self, of: NodeId) -> Option<ProofLine> {
         self.printed(|event| match event {
-            RunEvent::Printed(node, text) => Some((*node, text.clone())),
+            RunEvent::Printed(node, text) if *node == of => Some((*node, text.clone())),
             _ => None,
         })
     }

@@ -84,6 +84,49 @@ fn each_student_has_a_row() {
     );
 }
 
+/// Canvas renames all files, and puts them into one folder.
+#[test]
+fn a_renamed_file_is_tested_and_an_archive_has_a_row() {
+    if !there_is("python3") {
+        return;
+    }
+    let dir = TempDir::new();
+    write(dir.path(), &[("in/ben_2_node.py.txt", GOOD), ("in/cem_3_lab.ZIP", "PK"), ("in/dora_4_report.txt", GOOD)]);
+    let rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
+    assert_eq!(judged(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{rows}"));
+    // These files hide neither the folders beside them nor a `.py`.
+    for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
+        write(dir.path(), &[(file, GOOD)]);
+        assert_eq!(judged(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{rows}"));
+    }
+    write(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
+    let (report, _) = judged(&dir, "-", "wrong.py.txt");
+    assert!(report.starts_with("Exam 3 ") && report.contains(" play wrong.py.txt story."), "{report}");
+}
+
+#[test]
+fn the_newest_check_has_the_last_column_and_both_forms_of_the_table_are_replaced() {
+    if !there_is("python3") {
+        return;
+    }
+    let dir = TempDir::new();
+    let table = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
+    let run = |only| output(exam().current_dir(dir.path()).args(["--only", only, "--csv", "grades.csv", "a.zip"]));
+    write(dir.path(), &[("a.zip", "PK")]);
+    for (only, head) in [
+        ("votes", "file,votes,ok,findings\r\n"),
+        ("same-log,votes", "file,votes,ok,findings,same-log\r\n"),
+        ("same-log", "file,ok,findings,same-log\r\n"),
+        ("votes", "file,votes,ok,findings\r\n"),
+    ] {
+        assert!(run(only).status.code() == Some(3) && table().starts_with(head), "{only}: {}", table());
+    }
+    // The teacher has added a column.
+    let notes = "file,votes,ok,findings,same-log,notes\r\n";
+    write(dir.path(), &[("grades.csv", notes)]);
+    assert_eq!((run("votes").status.code(), &*table()), (Some(2), notes));
+}
+
 /// Excel takes a table for UTF-8 only if it begins with a byte order mark.
 #[test]
 fn a_spreadsheet_reads_each_name_right() {

@@ -1,0 +1,70 @@
+//! The reason and the question below a verdict lead to the bug.
+
+use std::fs;
+use std::process::Command;
+
+use super::{GOOD, Variant, changed, each, exam, good, judge, output, variant};
+use crate::common::TempDir;
+use crate::common::installed::there_is;
+use crate::common::played::text;
+
+fn good_with(name: &'static str, change: &str) -> Variant {
+    Variant { code: changed(GOOD, change, name), ..good(name) }
+}
+
+#[test]
+#[ignore = "long"]
+fn the_report_names_the_cause() {
+    if !there_is("python3") {
+        return;
+    }
+    let heartbeat_with_term = good("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
+    let prints = "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
+    let cases = [
+        (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
+        (
+            good_with("late", "          server.register_instance(node)\n+         node.run()"),
+            "starts",
+            "Which thread calls",
+        ),
+        (variant("missing_module"), "starts", "the lab forbids modules that are not part of Python"),
+        (variant("counts_who_answers"), "honest-answers", "or compare with the nodes that answer?"),
+        (variant("needs_all_votes"), "split-vote", "with what does it compare their number?"),
+        (variant("constant_timeout"), "split-vote", "Does each election draw a new random timeout"),
+        (variant("heartbeat_clears_vote"), "votes", "Does heartbeat() clear the stored vote"),
+        (variant("followers_keep_nothing"), "same-log", "What does heartbeat() do with its entry?"),
+        (variant("leader_keeps_nothing"), "same-log", "the leader's own log?"),
+        (variant("second_replaces_first"), "same-log", "Does it replace the first one at the leader"),
+        (Variant { code: heartbeat_with_term, ..good("term") }, "mid-round", "the lab's call is heartbeat(ENTRY)"),
+        (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab's is 1234"),
+        (good_with("prints", prints), "dead-leader", "the nodes print more than 50000 times"),
+    ];
+    let wrong = each(&cases, 2, |(node, check, says)| {
+        let report = judge([node], &[check], "").report;
+        // A line that a running node has printed proves nothing.
+        (!report.contains(says) || report.contains("prints: node ")).then(|| format!("not {says:?}:\n{report}"))
+    });
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// A virtual environment has the package, so the file runs here, but not in the lab's container.
+#[test]
+#[cfg(unix)]
+fn an_installed_package_is_named() {
+    if !there_is("python3") {
+        return;
+    }
+    let dir = TempDir::new();
+    let venv = dir.path().join("venv");
+    assert!(output(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success());
+    let python = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
+    fs::write(python.join("site-packages/colors.py"), "").unwrap();
+    fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();
+    fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{GOOD}")).unwrap();
+    let mut exam = exam();
+    exam.current_dir(dir.path()).env("PATH", venv.join("bin")).args(["--only", "starts", "--csv", "-", "node.py"]);
+    let (judged, warning) =
+        (output(&mut exam), "it imports colors: the lab forbids modules that are not part of Python");
+    assert!(text(&judged.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{judged:?}");
+    assert!(text(&judged.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{judged:?}");
+}

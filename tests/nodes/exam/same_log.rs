@@ -1,0 +1,59 @@
+//! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
+
+use super::{GOOD, Variant, changed, good, judge};
+use crate::common::installed::there_is;
+
+/// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
+const DROPS: [&str; 2] = [
+    "-         self.beat('')                                       # the followers commit it too",
+    "-             if self.pending and leader_entry != self.pending:\n+             if self.pending and not leader_entry:",
+];
+
+/// The names of a correct node and of one that drops a string, what both define, and how they store a `text`.
+const LOGS: [(&str, &str, &str, &str); 8] = [
+    ("list", "list_drops", "LOG = []", "LOG.append(text)"),
+    ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
+    ("tuple", "tuple_drops", "LOG = ()", "global LOG; LOG += (text,); __import__('gc').collect()"),
+    ("string", "string_drops", "LOG = ''", "global LOG; LOG += text + ';'"),
+    ("file", "file_drops", "", "print(text, file=open('log.txt', 'a'))"),
+    ("buffer", "buffer_drops", "LOG = open('log.txt', 'w')", "LOG.write(text)"),
+    ("bytes", "bytes_drops", "import io; LOG = io.BytesIO()", "LOG.write(text.encode())"),
+    // Only a thread's local variable has the list.
+    (
+        "local",
+        "local_drops",
+        "import queue; NEW = queue.Queue()\ndef keep(log):\n    while True: log.append(NEW.get())
+Thread(target=lambda: keep([]), daemon=True).start()",
+        "NEW.put(text)",
+    ),
+];
+
+fn nodes_are_told_apart(logs: &[(&'static str, &'static str, &str, &str)]) {
+    if !there_is("python3") {
+        return;
+    }
+    let nodes = logs.iter().flat_map(|(keeps, drops, log, store)| {
+        let store = format!("{log}\ndef store(text):\n    {store}\nclass Node:");
+        let code = |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &store);
+        let dropping = DROPS.iter().fold(GOOD.to_string(), |code, change| changed(&code, change, drops));
+        [Variant { code: code(GOOD), ..good(keeps) }, Variant { code: code(&dropping), ..good(drops) }]
+    });
+    let verdicts = judge(&nodes.collect::<Vec<_>>(), &["same-log"], "");
+    for (keeps, drops, ..) in logs {
+        let words = [keeps, drops].map(|name| verdicts.word(name, "same-log"));
+        assert_eq!(words, ["ok", "FAIL"], "{keeps}: {}", verdicts.report);
+    }
+    let question = "What happens to the pending entry when the second one comes?";
+    assert_eq!(verdicts.report.matches(question).count(), logs.len(), "{}", verdicts.report);
+}
+
+#[test]
+fn a_follower_that_drops_a_string_is_caught() {
+    nodes_are_told_apart(&LOGS[..1]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_string_is_found_in_each_kind_of_log() {
+    nodes_are_told_apart(&LOGS[1..]);
+}
