@@ -14,8 +14,6 @@ use crate::terminal::width::columns_of;
 
 /// The characters around a link, which belong neither to the link nor to the name of the student.
 const AROUND: [char; 16] = [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
-/// The most lines into which a link may be broken.
-const MOST_PIECES: usize = 2000;
 /// The widest column of names. After a longer name the rest of the line is not aligned.
 const NAME_COLUMNS: usize = 30;
 
@@ -110,7 +108,7 @@ fn whole_lines(text: &str) -> Vec<String> {
     let lines = mail::lines(text);
     let (mut whole, mut at) = (Vec::new(), 0);
     while let Some(first) = lines.get(at) {
-        let pieces = &lines[at..lines.len().min(at + MOST_PIECES)];
+        let pieces = &lines[at..lines.len().min(at + mail::MOST_PIECES)];
         let is_piece =
             |next: &usize| pieces[next - 1].len() >= *mail::WIDTHS.start() && pieces[*next].chars().all(is_sign);
         let most = match story_at_end(first) {
@@ -159,6 +157,8 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
             rest.get(1..3).filter(|code| "%=".contains(sign) && code.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let is_old = !address.starts_with(STORY) && "+;~':!*()".contains(sign);
         match code {
+            // No story has this. Some filters write it after the link.
+            None if rest.starts_with("__") => break,
             Some(code) => address.push_str(&format!("%{code}")),
             None if INVISIBLE.contains(&sign) => {}
             None if is_sign(sign) || is_old => address.push(sign),
@@ -167,7 +167,7 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
         rest = &rest[code.map_or(sign.len_utf8(), |code| 1 + code.len())..];
     }
     let before = &text[..begin];
-    if !before.ends_with('#') {
+    if !before.ends_with('#') || rest.starts_with(['_', '/']) {
         // The link of a mail filter goes on with the filter's own parameters.
         rest = rest.trim_start_matches(|sign: char| !sign.is_whitespace() && !"\"<>)]".contains(sign));
     }
@@ -230,7 +230,10 @@ mod tests {
                 page.replace(':', "%3A").replace('/', "%2F")
             ),
             format!("s1 https://a.example/v3/__{page}*{story}__;Iw!!ABC$"),
+            format!("s1 https://a.example/v2/___{link}___.YzJ1OnVuaQ"),
+            format!("s1 https://a.example/?from=https%3A%2F%2Fb.example&url={}", link.replace('#', "%23")),
             broken(76, ""),
+            broken(100, "="),
             broken(70, "="),
         ] {
             let reached = "reached with 3 moves, the fewest".to_string();

@@ -2,6 +2,8 @@
 
 use crate::stories::link::decoded;
 
+/// The most lines into which a link may be broken.
+pub const MOST_PIECES: usize = 2000;
 /// Mail programs break a line at a width in this range. Quoted-printable allows 76 (RFC 2045 §6.7).
 pub const WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
 /// The most filters that a link may have passed.
@@ -9,41 +11,78 @@ const MOST_FILTERS: usize = 8;
 /// The alphabet of base64url (RFC 4648 §5).
 const BASE64: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 /// The characters that end a filter's link in a mail, a table or a web page.
-const ENDS: [char; 8] = [' ', '\t', '"', '<', '>', ')', ']', ','];
+const ENDS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
 /// The lines of the text that are not empty, with the original link in place of each filter's link.
 pub fn lines(text: &str) -> Vec<String> {
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
-    let mut lines = lines.filter(|line| !line.is_empty()).peekable();
-    let mut whole = Vec::new();
-    while let Some(first) = lines.next() {
-        let is_filtered = first.rsplit(' ').next().and_then(original).is_some();
-        let (mut line, mut last) = (String::new(), first);
-        while let Some(next) = lines.peek().filter(|_| WIDTHS.contains(&last.len())) {
-            // If a link is broken without `=`, all its pieces but the last have the same length.
-            let is_piece = is_filtered && last.len() == first.len() && !next.contains(' ') && !next.contains("://");
-            match before_soft_break(last, next) {
-                Some(piece) => line.push_str(piece),
-                None if is_piece => line.push_str(last),
-                None => break,
-            }
-            last = lines.next().unwrap_or_default();
-        }
-        whole.push((line + last).split_inclusive(ENDS).map(unfiltered).collect());
+    let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
+    let (mut whole, mut rest) = (Vec::new(), &lines[..]);
+    while let Some(first) = rest.first() {
+        let (line, pieces) = quoted_printable(rest).or_else(|| broken_link(rest)).unwrap_or((first.to_string(), 1));
+        whole.push(line.split_inclusive(ENDS).map(unfiltered).collect());
+        rest = &rest[pieces..];
     }
     whole
 }
 
-/// The line without the `=` with which quoted-printable continues it. `None`: it has no such `=`. A filter's link may
-/// end with one, too, like `&e=` or `&sdata=abc=`: quoted-printable would write that as `=3D`.
-fn before_soft_break<'a>(line: &'a str, next: &str) -> Option<&'a str> {
-    let piece = line.strip_suffix('=')?;
-    let Some((_, parameter)) = piece.rsplit_once('&').filter(|(_, parameter)| !parameter.contains(ENDS)) else {
-        return Some(piece);
+/// The first line and the number of its pieces, if quoted-printable has broken it: each piece but the last ends with
+/// `=`. A link may end with `=`, too. Then the next line is another student's, and must not be joined.
+fn quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
+    let (width, mut is_encoded, mut line) = (lines[0].len(), true, String::new());
+    for (at, piece) in lines.iter().enumerate() {
+        let next = lines.get(at + 1).copied().unwrap_or_default();
+        let before = piece.strip_suffix('=').filter(|before| {
+            is_encoded &= is_quoted_printable(before, next);
+            let is_long = width >= *WIDTHS.start();
+            let is_no_name = next.len() >= *WIDTHS.start();
+            match at {
+                0 if has_a_link("", before) && has_a_link(before, next) => false,
+                0 if is_encoded && is_long && (WIDTHS.contains(&width) || is_no_name) => true,
+                // Some programs break lines like this without encoding them. Then the pieces have the same length.
+                0 => next.len() == width && next.ends_with('='),
+                _ => is_encoded || piece.len() == width && !has_a_link(before, next),
+            }
+        });
+        line.push_str(before.unwrap_or(piece));
+        if before.is_none() || next.is_empty() {
+            return (at > 0).then_some((line, at + 1));
+        }
+    }
+    None
+}
+
+/// Whether quoted-printable may have written this piece. It writes each `=` as `=3D`, also after `?url` or `&e`.
+fn is_quoted_printable(piece: &str, next: &str) -> bool {
+    let is_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
+    let has_codes = piece.split('=').skip(1).all(|code| code.bytes().take(2).filter(is_digit).count() == 2);
+    let ends_with_parameter = piece.trim_end_matches(|sign: char| sign.is_ascii_alphabetic()).ends_with(['?', '&']);
+    has_codes && (!ends_with_parameter || next.contains("=3D"))
+}
+
+/// Whether a new link begins in this line, and not one inside of a filter's link. `before` is the text before the line.
+fn has_a_link(before: &str, line: &str) -> bool {
+    let starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
+    starts.map(|(at, _)| if at == 0 { before } else { &line[..at] }).any(|before| !before.ends_with('_'))
+}
+
+/// The first line and the number of its pieces, if it ends with a filter's link that was broken without a sign. All
+/// pieces but the last have the same length.
+fn broken_link(lines: &[&str]) -> Option<(String, usize)> {
+    let width = lines[0].len();
+    let is_broken = WIDTHS.contains(&width) || width > *WIDTHS.end() && lines.get(1)?.len() == width;
+    if !is_broken || !has_a_link("", lines[0]) {
+        return None;
+    }
+    let is_piece = |at: &usize| {
+        let (before, line) = (lines[at - 1], lines[*at]);
+        // A line above a link is the name of the next student.
+        let is_name = lines.get(at + 1).is_some_and(|next| next.starts_with("http") && has_a_link(line, next));
+        before.len() == width && !line.contains([' ', '\t']) && !has_a_link(before, line) && !is_name
     };
-    let joined = format!("{parameter}{next}");
-    let (name, value) = joined.split_once('=')?;
-    (value.starts_with("3D") && !name.contains(ENDS)).then_some(piece)
+    let pieces = 1 + (1..lines.len().min(MOST_PIECES)).take_while(is_piece).count();
+    let line = lines[..pieces].concat();
+    line.rsplit(' ').next().and_then(original).map(|_| (line, pieces))
 }
 
 /// The word with the original link, if it has a filter's link.
@@ -60,13 +99,12 @@ fn unfiltered(word: &str) -> String {
 fn original(link: &str) -> Option<String> {
     // A filter encodes the `#` before the story.
     let inner = link.find("://").filter(|_| !link.contains('#'))? + 1;
-    let begin = inner
-        + ["http", "file"]
-            .into_iter()
-            .flat_map(|scheme| link[inner..].match_indices(scheme))
-            .map(|(at, _)| at)
-            .filter(|at| ["=", "=3D", "/", "__"].iter().any(|before| link[inner..][..*at].ends_with(before)))
-            .min()?;
+    let begins = ["http", "file"].into_iter().flat_map(|scheme| link[inner..].match_indices(scheme));
+    let begins = begins.map(|(at, _)| inner + at);
+    let begins = begins.filter(|at| ["=", "=3D", "/", "__"].iter().any(|before| link[..*at].ends_with(before)));
+    // Another parameter may be a link, too.
+    let parameter = link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
+    let begin = begins.filter(|at| Some(*at) > parameter).min()?;
     let (filter, value) = link.split_at(begin);
     if filter.ends_with("/v3/__") {
         return Some(proofpoint_3(value));
@@ -112,7 +150,7 @@ pub mod tests {
     }
 
     fn outlook(link: &str) -> String {
-        format!("https://eur03.filter.example/?url={}&data=05%7C02&sdata=abc=", encoded(link, '%', "._-"))
+        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", encoded(link, '%', "._-"))
     }
 
     fn version_2(link: &str) -> String {
@@ -144,15 +182,24 @@ pub mod tests {
         // With these lengths, each piece of the filter's link is the last one of a line at some time.
         for length in 0..80 {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
-            for line in filtered(&link).into_iter().map(|link| format!("s1 {link}")) {
+            let name = "s".repeat(1 + length / 4);
+            for line in filtered(&link).into_iter().map(|link| format!("{name} {link}")) {
                 let quoted = broken(&line.replace('=', "=3D"), 75, "=");
                 for text in [quoted, broken(&line, 76, ""), line] {
                     let next = format!("s2 {link}");
-                    assert_eq!(lines(&format!("{text}\n{next}")), [format!("s1 {link}"), next], "{text}");
+                    assert_eq!(lines(&format!("{text}\n{next}")), [format!("{name} {link}"), next], "{text}");
                 }
             }
         }
-        assert_eq!(lines("s1 =\ns2"), ["s1 =", "s2"]);
+        let file = format!("s1 https://files.example/{}", "x".repeat(40));
+        for first in
+            ["s1 =".to_string(), file.clone(), format!("{file}="), format!("{file}=="), format!("{file}?key=MA=")]
+        {
+            let link = "http://127.0.0.1:8080/#story.lab.3";
+            for next in [link.to_string(), outlook(link)] {
+                assert_eq!(lines(&format!("{first}\ns2,{next}")), [first.clone(), format!("s2,{link}")]);
+            }
+        }
     }
 
     #[test]
