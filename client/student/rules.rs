@@ -24,7 +24,7 @@ const ONE_VOTE: &str = "One vote per term. A second candidate in the same term g
 const KEEPS_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   A heartbeat has come between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
 const OWN_VOTE: &str = "A candidate votes for itself: that is its one vote of this term.
-  Does request_vote() look at the vote that the node gave to itself?";
+  Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
 pub const MAJORITY: &str = "A candidate leads with a majority of the three votes: two, its own included.
   Which answers of request_vote() does the candidate count, and with what does it compare their number?";
 const HONEST: &str = "The client hears True only when the entry is committed: when a majority has taken it.

@@ -5,6 +5,7 @@ The search begins at the student's modules and at the variables of all threads, 
 """
 import gc
 import io
+import logging
 import mmap
 import os
 import stat
@@ -53,6 +54,8 @@ def objects() -> Iterator[Any]:
                 seen.add(id(one.__doc__))       # a docstring may have the string as an example
             yield one
             todo += gc.get_referents(one)
+            if issubclass(type(one), dict):     # the referents omit the keys if all are strings
+                todo += dict.keys(one)
 
 
 def content(one: Any) -> Any:
@@ -89,7 +92,10 @@ def has(data: bytes) -> bool:
         return True
     program = os.environ['HELD_FILE']
     files = [os.path.join(folder, name) for folder, _, names in os.walk(os.path.dirname(program)) for name in names]
-    return any(file_has(path, data) for path in [*files, *written] if path != program)
+    # What the module logging writes is the node's output, not its log.
+    output = [str(getattr(handler(), 'baseFilename', '')) for handler in getattr(logging, '_handlerList')]
+    left_out = {os.path.realpath(path) for path in [program, *output]}
+    return any(file_has(path, data) for path in [*files, *written] if os.path.realpath(path) not in left_out)
 
 
 def answer(length: int) -> None:

@@ -148,7 +148,7 @@ def watch(event: str, given: Tuple[Any, ...]) -> None:
         return
     path, flags = os.path.realpath(given[0]), given[2] or 0
     own = os.path.realpath(os.environ['HOME']) + os.sep, '/dev/', '/proc/'
-    if not flags & (os.O_WRONLY | os.O_RDWR) or path.startswith(own):
+    if not flags & (os.O_WRONLY | os.O_RDWR) or (path + os.sep).startswith(own):
         return
     memory.written.add(path)
     if not flags & (os.O_EXCL | os.O_APPEND):

@@ -10,9 +10,10 @@ const DROPS: [&str; 2] = [
 ];
 
 /// The names of a correct node and of one that drops a string, what both define, and how they store a `text`.
-const LOGS: [(&str, &str, &str, &str); 8] = [
+const LOGS: [(&str, &str, &str, &str); 9] = [
     ("list", "list_drops", "LOG = []", "LOG.append(text)"),
     ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
+    ("keys", "keys_drops", "LOG = {}", "LOG[text] = True"),
     ("tuple", "tuple_drops", "LOG = ()", "global LOG; LOG += (text,); __import__('gc').collect()"),
     ("string", "string_drops", "LOG = ''", "global LOG; LOG += text + ';'"),
     ("file", "file_drops", "", "print(text, file=open('log.txt', 'a'))"),
