@@ -17,12 +17,11 @@ from typing import Any, Dict, List, Optional, Set, Tuple
 import _socket
 
 from held.control import control
-from held.turns import TURNS, turns
+from held.turns import turns
 from held.waits import at_once, put
 
 LAB = 1234
 EVERY = '', '0.0.0.0', '::'         # all addresses
-FAILS = TURNS // 50                 # a call that fails takes a millisecond
 real_socket: Any = sockets.socket
 real_info = sockets.getaddrinfo
 # A listening socket gets a new connection as this message: its number, and the calling node.
@@ -114,7 +113,7 @@ def calls(word: str, other: int, *port: int) -> List[str]:
     answer = control.ask(word, other, *port)
     if answer[0] != 'there':
         turns.called = turns.called or other != control.node
-        turns.turn(FAILS)
+        turns.fail()
     return answer
 
 

@@ -5,10 +5,11 @@ node is *idle*: the controller then says how far its time may pass, and what has
 """
 import _thread
 import collections
+import gc
 import os
 import sys
 import time
-from types import FrameType, ModuleType, SimpleNamespace
+from types import FrameType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Callable, Deque, Dict, List, Optional, Tuple
 
 # Python's own functions. This folder replaces them for the student's file.
@@ -25,6 +26,9 @@ STEP = 0.05         # seconds. A shorter sleep ends at the next multiple of it
 # counts as LOOK passes.
 TURNS, LOOK = 20000, 100
 BUSY = 3            # after this many such STEPs in a row, `Turns.loop` looks whether the loop only waits
+FAILS = 10          # so many calls that fail take a STEP
+CONTAINERS = {list, tuple, dict, set, bytearray, collections.deque}
+SHORTEST = 0.0001   # seconds. No real sleep is much shorter
 
 
 class Task:                                 # pylint: disable=too-few-public-methods
@@ -35,11 +39,15 @@ class Task:                                 # pylint: disable=too-few-public-met
         self.ident = 0
         self.queued = self.ended = False
         self.signals: List[int] = []
-        # How much too long its last short sleep was, and the time and `Turns.sent` at its end.
+        # By how many seconds its short sleeps were too long. This counts only while `woke` is
+        # (Turns.now, Turns.sent): since then no time has passed, and the node has sent nothing.
         self.overslept = 0.0
         self.woke: Tuple[float, int] = (-1.0, 0)
         self.busy = 0                       # STEPs that it has run since its last pause
         self.variables: Optional[List[Any]] = None  # of its busy loop, one pass ago
+        # The loop in which it only waits, and when its variables are compared again.
+        self.waits_in: Any = None
+        self.waits_until = 0.0
 
 
 class Wait:                                 # pylint: disable=too-few-public-methods
@@ -52,14 +60,22 @@ class Wait:                                 # pylint: disable=too-few-public-met
 
 
 def variables(frame: FrameType) -> List[Any]:
-    """What a calculation in this frame may change: its variables, their attributes, and their lengths."""
-    values = [*frame.f_locals.values(), *frame.f_globals.values()]
-    for owner in [value for value in values if not issubclass(type(value), (type, ModuleType))]:
-        try:                                # `getattr` could run code of the student
-            values += object.__getattribute__(owner, '__dict__').values()
-        except AttributeError:
-            pass
-    lengths = [len(value) for value in values if type(value) in (list, dict, set, bytearray, collections.deque)]
+    """What a calculation in this frame may change: its variables, and the objects that are a few references away."""
+    level = [*frame.f_locals.values(), *frame.f_globals.values()]
+    # The position of an iterator cannot be seen, so it counts as changed.
+    values: List[Any] = [object() for value in level if hasattr(type(value), '__next__')]
+    lengths = []
+    for _ in range(4):
+        values += level
+        inside = []
+        for value in level:
+            kind = type(value)
+            length = len(value) if kind in CONTAINERS else 0
+            lengths.append(length)
+            is_code = kind in (FunctionType, ModuleType) or issubclass(kind, type) and value.__module__ != '__main__'
+            if length < 200 and not is_code:
+                inside.append(value)
+        level = gc.get_referents(*inside)[:500]
     # The values come last. They keep the objects alive, so no other object gets one of these IDs.
     return [frame.f_lineno, lengths, list(map(id, values)), values]
 
@@ -85,6 +101,7 @@ class Turns:                                # pylint: disable=too-many-instance-
         self.main = self.current = Task()
         self.main.ident = real.get_ident()
         self.spins = 0                      # passes of loops since the last pause
+        self.failed = 0                     # failed calls since all threads last waited
         self.sent = 0                       # how often the program has written to a socket
 
     def queue(self, task: Task) -> None:
@@ -112,6 +129,7 @@ class Turns:                                # pylint: disable=too-many-instance-
                         self.wake(wait, True)
                 if self.runnable:
                     break
+            self.failed = 0
             timed = [wait for wait in self.parked if wait.deadline is not None]
             first = min(timed, key=lambda wait: wait.deadline or 0.0, default=None)
             due = first.deadline if first else None
@@ -167,17 +185,19 @@ class Turns:                                # pylint: disable=too-many-instance-
         if seconds < 0:
             raise ValueError('sleep length must be non-negative')
         task = self.current
-        if seconds >= STEP:
-            self.park(Wait(task, self.now + seconds))
-            return
-        if self.runnable:
+        if seconds < STEP and self.runnable:
             self.queue(task)
             self.switch()
-        # If the node has sent something, the thread may sleep until the answer is there.
-        left = seconds - (task.overslept if seconds and task.woke == (self.now, self.sent) else 0.0)
+        # If the node has sent something, the thread may be sleeping to wait for the answer.
+        if task.woke != (self.now, self.sent):
+            task.overslept = 0.0
+        if seconds >= STEP:
+            task.woke = self.now + seconds, self.sent
+            self.park(Wait(task, self.now + seconds))
+            return
+        left = max(seconds, SHORTEST) - task.overslept if seconds else 0.0
         if left < 0:
             task.overslept = -left
-            self.turn(LOOK)
             return
         end = self.now + left
         self.park(Wait(task, (end + 1e-9) // STEP * STEP + STEP))
@@ -189,26 +209,36 @@ class Turns:                                # pylint: disable=too-many-instance-
         if self.spins >= TURNS:
             self.stall()
 
+    def fail(self) -> None:
+        """Counts a call that has failed at once. FAILS of them take a STEP, even if each has its own thread."""
+        self.failed += 1
+        if self.failed >= FAILS:
+            self.stall()
+
     def stall(self) -> None:
         """A STEP passes while this thread runs without a pause."""
         task, busy = self.current, self.current.busy
         self.park(Wait(task, self.now + STEP))
-        self.spins, task.busy = 0, busy + 1
+        task.busy = busy + 1
 
     def loop(self) -> None:
-        """A pass of a `while` begins. A busy loop only waits if a pass changes no variable, or if it prints, reads a
-        clock or tries a lock. Then each pass takes a STEP, which saves the processor's time."""
+        """A pass of a `while` begins. If a pass of a busy loop changes no variable, the loop only waits. Then each
+        pass takes a STEP, which saves the processor's time."""
         task = self.current
         if task.busy < BUSY:
             self.turn()
             return
         frame = sys._getframe(1)            # pylint: disable=protected-access
+        place = frame.f_code, frame.f_lineno
         if task.variables is not None:
-            if not self.spins and variables(frame)[:-1] != task.variables[:-1]:
+            if variables(frame)[:-1] != task.variables[:-1]:
                 task.busy, task.variables = 0, None
                 return
+            task.waits_in, task.waits_until = place, self.now + 1.0
+        if task.waits_in == place and self.now < task.waits_until:
             self.stall()
-        self.spins, task.variables = 0, variables(frame)
+        else:
+            task.variables = variables(frame)
 
     def leave(self, task: Task) -> None:
         """This thread ends."""

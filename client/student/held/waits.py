@@ -173,7 +173,8 @@ def shutdown() -> None:
         at_exit.pop()()
     turns.main.ended = True
     for thread in threading.enumerate():
-        if not thread.daemon and hasattr(thread, '_held'):
+        # A thread that has forked is the main one of the child.
+        if not thread.daemon and hasattr(thread, '_held') and thread is not threading.current_thread():
             thread.join()
     real.shutdown()
 

@@ -250,9 +250,9 @@ fn a_loop_that_only_waits_makes_few_passes() {
     if !there_is("python3") {
         return;
     }
-    // The state of the iterator is no variable.
-    let head = "import itertools, sched, threading, traceback\npasses, scheduler = itertools.count(), sched.scheduler()
-threading.Timer(20, lambda: print('few' if next(passes) < 100000 else 'many')).start()\nwhile next(passes) >= 0:\n";
+    // An attribute of a module does not count as a variable.
+    let head = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
+threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
     let printed = play(&format!("{head}    scheduler.run()\n"), "lab 3\nrun 21s", false);
     assert!(printed.contains("node_1 prints few"), "{printed}");
     let printed = play(&format!("{head}    print('no such socket')\n"), "lab 3\nrun 21s", false);
