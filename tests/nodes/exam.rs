@@ -239,20 +239,21 @@ fn the_same_files_get_the_same_table() {
     if !there_is("python3") {
         return;
     }
-    let goes_on = Arc::new(());
-    let still = Arc::downgrade(&goes_on);
-    thread::spawn(move || while still.strong_count() > 0 {});
     let dir = TempDir::new();
-    for node in variants().iter().step_by(10) {
+    for node in variants().iter().step_by(11) {
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();
     }
-    let table = |_| {
+    let table = || {
         let mut shell = Command::new("sh");
         shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(program("client")).stdin(Stdio::null());
         let judged = output(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
         String::from_utf8(judged.stdout).unwrap()
     };
-    let [first, second] = [1, 2].map(table);
+    let first = table();
+    let goes_on = Arc::new(());
+    let still = Arc::downgrade(&goes_on);
+    thread::spawn(move || while still.strong_count() > 0 {});
+    let second = table();
     drop(goes_on);
     assert!(first.lines().count() > 8, "{first}");
     assert_eq!(first, second);
