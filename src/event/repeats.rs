@@ -34,6 +34,11 @@ impl Repeats {
         self.logged = Some((now, pause));
         Some(std::mem::take(&mut self.times))
     }
+
+    fn summary(&self, times: u64) -> String {
+        let times = if times == 1 { "once more".to_owned() } else { format!("{times} times") };
+        format!("{} ({times} since this was logged last)", self.text)
+    }
 }
 
 /// All complaints that may repeat, each under its key: who, and about what.
@@ -60,12 +65,14 @@ impl Complaints {
 
     /// Complaints that came again, were not logged then, and may be logged now.
     pub fn overdue(&mut self, now: Duration) -> impl Iterator<Item = String> {
-        self.known.values_mut().filter_map(move |known| {
-            let times = match known.due(now)? {
-                1 => "once more".to_owned(),
-                times => format!("{times} times"),
-            };
-            Some(format!("{} ({times} since this was logged last)", known.text))
+        self.known.values_mut().filter_map(move |known| known.due(now).map(|times| known.summary(times)))
+    }
+
+    /// The same without waiting for the end of their pauses.
+    pub fn flush(&mut self) -> impl Iterator<Item = String> {
+        self.known.values_mut().filter(|known| known.times > 0).map(|known| {
+            let times = std::mem::take(&mut known.times);
+            known.summary(times)
         })
     }
 }

@@ -69,6 +69,17 @@ pub enum Refusal {
     CannotReadmit { why: String },
 }
 
+impl Refusal {
+    /// Could a node that knows this leader give this refusal?
+    pub fn agrees_with(&self, leader: Option<NodeId>) -> bool {
+        match self {
+            Refusal::Redirect { leader: named } => leader == Some(*named),
+            Refusal::NoLeader => leader.is_none(),
+            _ => true,
+        }
+    }
+}
+
 /// An entry to apply to the state machine, and the request that waits for its result if it came through this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {

@@ -34,11 +34,22 @@ impl ClientLines {
     pub fn left_out(&mut self, now: Duration) -> Vec<String> {
         let mut lines: Vec<_> = self.repeated.overdue(now).collect();
         if self.lines > CLIENT_EVENTS_PER_SECOND && self.is_over(now) {
-            let left_out = self.lines - CLIENT_EVENTS_PER_SECOND;
-            lines.push(format!("{left_out} more answers like these, not logged one by one"));
+            lines.extend(self.above_the_pace());
             (self.second, self.lines) = (now, 0);
         }
         lines
+    }
+
+    /// The same for all lines that were left out until now.
+    pub fn flush(&mut self) -> Vec<String> {
+        let lines = self.repeated.flush().collect::<Vec<_>>().into_iter().chain(self.above_the_pace()).collect();
+        self.lines = self.lines.min(CLIENT_EVENTS_PER_SECOND);
+        lines
+    }
+
+    fn above_the_pace(&self) -> Option<String> {
+        let left_out = self.lines.checked_sub(CLIENT_EVENTS_PER_SECOND).filter(|left_out| *left_out > 0)?;
+        Some(format!("{left_out} more answers like these, not logged one by one"))
     }
 
     fn is_over(&self, now: Duration) -> bool {
@@ -64,5 +75,16 @@ mod tests {
         assert!(shown.left_out(millis(5000)).is_empty());
         assert!(shown.say(millis(5000), "c", "x").is_some());
         assert_eq!(shown.left_out(millis(10_010)), ["x (19 times since this was logged last)"]);
+    }
+
+    #[test]
+    fn a_flush_counts_each_line_once() {
+        let (mut shown, now) = (ClientLines::new(Duration::ZERO), Duration::ZERO);
+        for about in [0, 0].into_iter().chain(1..CLIENT_EVENTS_PER_SECOND + 3) {
+            shown.say(now, &about.to_string(), "x");
+        }
+        let counts = ["x (once more since this was logged last)", "3 more answers like these, not logged one by one"];
+        assert_eq!(shown.flush(), counts);
+        assert!(shown.flush().is_empty() && shown.left_out(Duration::from_secs(60)).is_empty());
     }
 }

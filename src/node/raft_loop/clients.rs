@@ -77,4 +77,12 @@ impl Clients {
             replica.report(Fact::Client { text });
         }
     }
+
+    /// The last step has changed the term, the role or the leader. This logs at once how many lines were left out, with
+    /// the term and role in which they were true: a leader must not log "redirected to node_3".
+    pub fn flush_left_out(&mut self, replica: &Replica) {
+        for text in self.lines.flush() {
+            replica.report_before_step(Fact::Client { text });
+        }
+    }
 }

@@ -117,19 +117,22 @@ impl Replica {
     }
 
     pub fn report(&self, fact: Fact) {
-        self.log(fact, self.raft.current_term(), self.raft.role());
+        self.log(fact, self.node.clock.now(), (self.raft.current_term(), self.raft.role()));
     }
 
     /// Logs with the term and role that are on disk. After a failed write the algorithm is ahead of the disk, and a
     /// line may say only what the next start will find.
     pub fn report_on_disk(&self, fact: Fact) {
-        let (term, role) = self.on_disk;
-        self.log(fact, term, role);
+        self.log(fact, self.node.clock.now(), self.on_disk);
     }
 
-    fn log(&self, fact: Fact, term: Term, role: Role) {
-        let (at, node) = (self.node.clock.now(), self.node.id);
-        self.node.log.report(Event { at, node, term, role, fact });
+    /// Logs a line that precedes those of the last step. Call it before that step is synced.
+    pub fn report_before_step(&self, fact: Fact) {
+        self.log(fact, self.stepped_at, self.on_disk);
+    }
+
+    fn log(&self, fact: Fact, at: Duration, (term, role): (Term, Role)) {
+        self.node.log.report(Event { at, node: self.node.id, term, role, fact });
     }
 
     /// How long ago this node last heard a leader, or as leader a majority.

@@ -61,11 +61,14 @@ impl Lab {
         wrong
     }
 
-    /// Fails the test if the lines contradict Raft's properties.
+    /// Fails the test if the lines contradict Raft's properties, or their own roles.
     pub fn judge(&self) {
         if let Some(violation) = self.violations().first() {
             let earlier = violation.earlier.as_ref().map_or(String::new(), |event| format!("\nearlier: {event}"));
             self.fail(&format!("{violation}{earlier}\nline:    {}", violation.event));
+        }
+        if let Some(event) = self.all_events().into_iter().find(contradicts_its_role) {
+            self.fail(&format!("this line contradicts its role: {event}"));
         }
     }
 
@@ -84,6 +87,13 @@ impl Lab {
     pub fn newest_term(&self) -> Term {
         self.all_events().iter().map(|event| event.term).max().unwrap_or(0)
     }
+}
+
+/// Is it a CLIENT line that a node of this role cannot log? The audit checks the roles of the other lines.
+fn contradicts_its_role(event: &Event) -> bool {
+    let Fact::Client { text } = &event.fact else { return false };
+    (text.contains(" redirected to node_") && event.role != Role::Follower)
+        || (text.contains(" refused: no leader is known") && event.role == Role::Leader)
 }
 
 /// Did the node become leader with this event?
