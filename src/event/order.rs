@@ -87,7 +87,7 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     let of = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
     match &event.fact {
         Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => vec![alone(match why {
-            Reason::IsAt { node, term } => Cause::IsAt(*node, *term),
+            Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
             Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
             Reason::LeaderHas { leader, .. } => Cause::Leads(*leader, term),
             Reason::PreVotes { .. } => Cause::Elects(node, term, true),

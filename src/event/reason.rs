@@ -22,8 +22,8 @@ pub enum Reason {
     NoAnswers { quiet: Duration },
     /// `node_2 leads t3`
     Leads { leader: NodeId, term: Term },
-    /// `node_2 is at t3`
-    IsAt { node: NodeId, term: Term },
+    /// `node_2 is at t3`. A follower that is asked for its vote adds `; my own timer had 1.304 s left`.
+    IsAt { node: NodeId, term: Term, timer_left: Option<Duration> },
     /// `t2 is over, this is t3`
     TermIsOver { asked: Term, current: Term },
     /// `leader node_1 was heard 1.204 s ago`
@@ -113,7 +113,8 @@ reasons! {
     Votes { votes, size } = [(votes size) " votes"];
     NoAnswers { quiet } = ["no majority has answered for " quiet];
     Leads { leader, term } = [leader " leads t" term];
-    IsAt { node, term } = [node " is at t" term];
+    IsAt { node, term, timer_left: None } = [node " is at t" term];
+    IsAt { node, term, timer_left: Some(left) } = [node " is at t" term "; my own timer had " left " left"];
     TermIsOver { asked, current } = ["t" asked " is over, this is t" current];
     HeardLeader { leader, quiet } = ["leader " leader " was heard " quiet " ago"];
     Voted { candidate } = ["already voted for " candidate];
@@ -148,6 +149,11 @@ impl Reason {
         }
     }
 
+    /// The time that a voter's election timer had left.
+    pub fn timer_left(&self) -> Option<Duration> {
+        if let Reason::IsAt { timer_left, .. } = self { *timer_left } else { None }
+    }
+
     /// Does no process listen at the peer's address?
     pub fn is_down(&self) -> bool {
         matches!(self, Reason::Refused { .. } | Reason::NoSuchName { .. })
@@ -169,7 +175,8 @@ mod tests {
             (Reason::Votes { votes, size }, "2 of 3 votes"),
             (Reason::NoAnswers { quiet }, "no majority has answered for 7.041 s"),
             (Reason::Leads { leader: node, term }, "node_2 leads t4"),
-            (Reason::IsAt { node, term }, "node_2 is at t4"),
+            (Reason::IsAt { node, term, timer_left: None }, "node_2 is at t4"),
+            (Reason::IsAt { node, term, timer_left: Some(quiet) }, "node_2 is at t4; my own timer had 7.041 s left"),
             (Reason::TermIsOver { asked: 3, current: 4 }, "t3 is over, this is t4"),
             (Reason::HeardLeader { leader: node, quiet }, "leader node_2 was heard 7.041 s ago"),
             (Reason::Voted { candidate: node }, "already voted for node_2"),

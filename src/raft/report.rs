@@ -1,8 +1,11 @@
 //! What the algorithm logs.
 
+use std::time::Duration;
+
 use super::state::{Raft, State};
 use crate::event::{Event, Fact, Source, Span};
 use crate::types::Index;
+use crate::types::message::Body;
 
 impl Raft {
     pub(super) fn report(&mut self, fact: Fact) {
@@ -19,6 +22,14 @@ impl Raft {
         if let Some(text) = self.complaints.say(self.now, text, text) {
             self.error(text);
         }
+    }
+
+    /// How much later than the sender of this message this node would have started an election. `None` unless a
+    /// candidate asks a follower for its vote, and the deadline is still the one from before this step.
+    pub(super) fn timer_left(&self, message: &Body) -> Option<Duration> {
+        let is_voter = matches!((&self.state, message), (State::Follower { .. }, Body::RequestVote { .. }));
+        let deadline = self.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none())?;
+        Some(deadline.saturating_sub(self.now))
     }
 
     /// Logs the client entries of this step, before anything that follows from them.

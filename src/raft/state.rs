@@ -131,6 +131,8 @@ pub struct Raft {
     pub(super) contradiction: Option<Index>,
     /// When this node last heard a leader, was last leader, or started.
     pub(super) last_contact: Duration,
+    /// When the election timer will fire. Only a log line depends on it.
+    pub(super) election_deadline: Option<Duration>,
     pub(super) trust: Trust,
     pub(super) complaints: Complaints,
     /// The last known state of the connection to each peer. A peer that is not in the map may be reachable, so a leader
@@ -181,6 +183,7 @@ impl Raft {
             committed_before: 0,
             contradiction: None,
             last_contact: now,
+            election_deadline: None,
             trust: Trust::new(own, persistent.identity, config.rules),
             complaints: Complaints::default(),
             links: BTreeMap::new(),
@@ -233,6 +236,11 @@ impl Raft {
         self.window = window;
     }
 
+    /// Says when the election timer will fire; `None`: it does not run. A voter logs how much time it had left.
+    pub fn set_election_deadline(&mut self, deadline: Option<Duration>) {
+        self.election_deadline = deadline;
+    }
+
     /// What is committed stays committed (Figure 2: the commit index increases monotonically).
     pub(super) fn set_commit_index(&mut self, index: Index) {
         let last = self.log.last().index;
@@ -252,9 +260,9 @@ impl Raft {
     }
 
     /// Another node is at a newer term: follow it there, whatever this node was (§5.1).
-    pub(super) fn adopt_term(&mut self, term: Term, node: NodeId) {
+    pub(super) fn adopt_term(&mut self, term: Term, node: NodeId, timer_left: Option<Duration>) {
         self.report_appended();
-        let (from, why) = (self.current_term, Reason::IsAt { node, term });
+        let (from, why) = (self.current_term, Reason::IsAt { node, term, timer_left });
         self.set_term_and_vote(term, None);
         self.become_follower(None, why.clone());
         self.report(Fact::Term { from, why });

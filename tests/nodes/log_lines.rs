@@ -1,5 +1,9 @@
 //! What the log lines of real nodes tell a student: none contradicts its role, and they show why one node was elected.
 
+use std::time::Duration;
+
+use raft_lab::event::{Event, Fact};
+
 use crate::common::{Lab, PATIENT};
 
 /// A client asks each follower three times. The first refusal gets a line, and the others are counted.
@@ -51,4 +55,35 @@ fn no_line_of_the_four_runs_contradicts_its_role() {
     assert!(split.status.success(), "{split:?}");
     lab.wait_for_equal_logs();
     lab.judge();
+}
+
+#[test]
+fn a_voter_says_how_much_time_its_own_timer_had_left() {
+    let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    (1..=3).for_each(|node| lab.start_node(node));
+    lab.elect();
+    let leader = lab.wait_for_leader();
+    for voter in lab.others(leader) {
+        lab.wait_for_lines(voter, " TERM ", 1);
+        let events = lab.events(voter);
+        let is_term = |event: &&Event| matches!(event.fact, Fact::Term { .. });
+        let (start, term) = (&events[0], events.iter().find(is_term).unwrap());
+        let text = term.text().to_string();
+        let left = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
+        let left: f64 = left.and_then(|left| left.strip_suffix(" s left")?.parse().ok()).expect(&text);
+        // The timer is set a moment after the START line, when the disk has synced.
+        let waited = (term.at + Duration::from_secs(86_400) - start.at).as_secs_f64() % 86_400.0;
+        assert!(left <= 60.002 && left + waited >= 59.99, "{text} after {waited} s");
+    }
+    // A node that learns the term from the leader has missed the election.
+    let late = lab.others(leader)[0];
+    lab.kill(late);
+    let next = lab.others(leader)[1];
+    lab.kill(leader);
+    lab.start_node(leader);
+    elect(&lab, next);
+    lab.start_node(late);
+    lab.wait_for_lines(late, " TERM ", 2);
+    let last = lab.lines_with(late, " TERM ").pop().unwrap();
+    assert!(!last.contains("my own timer"), "{last}");
 }
