@@ -7,8 +7,31 @@ use raft_lab::text::TimeOfDay;
 
 use crate::terminal::output::Failure;
 
-/// Reads `12:00`, `12:00:07` or `12:00:07.416`. `name` is the flag, for the error.
-pub fn read(name: &str, given: &str) -> Result<Duration, Failure> {
+/// The value of `--from` or `--to`.
+#[derive(Clone, Copy)]
+pub struct Limit {
+    /// The day of the log, from 1. `None`: the first day on which the time fits.
+    day: Option<u32>,
+    of_day: Duration,
+}
+
+/// Reads a time of day, with a day before it or without: `2/12:00`. `name` is the flag, for the error.
+pub fn read(name: &str, given: &str) -> Result<Limit, Failure> {
+    let limit = match given.split_once('/') {
+        None => time_of_day(given).map(|of_day| Limit { day: None, of_day }),
+        Some((day, time)) => {
+            let day = day.parse().ok().filter(|day| *day > 0);
+            day.zip(time_of_day(time)).map(|(day, of_day)| Limit { day: Some(day), of_day })
+        }
+    };
+    limit.ok_or_else(|| {
+        let expected = "a time of day like 12:00:07 or 12:00:07.416, or 2/12:00 for the second day of the log";
+        Failure::Usage(format!("{name}: expected {expected}, got {given:?}"))
+    })
+}
+
+/// Reads `12:00`, `12:00:07` or `12:00:07.416`.
+fn time_of_day(given: &str) -> Option<Duration> {
     let (clock, fraction) = given.split_once('.').unwrap_or((given, ""));
     let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
     let mut parts: Vec<String> = clock.split(':').map(two_digits).collect();
@@ -16,11 +39,14 @@ pub fn read(name: &str, given: &str) -> Result<Duration, Failure> {
         parts.push("00".to_string());
     }
     let full = format!("{}.{fraction:0<3}", parts.join(":"));
-    match TimeOfDay::read(&full) {
-        Some(time) if time.to_string() == full => Ok(time.0),
-        _ => {
-            Err(Failure::Usage(format!("{name}: expected a time of day like 12:00:07 or 12:00:07.416, got {given:?}")))
-        }
+    TimeOfDay::read(&full).filter(|time| time.to_string() == full).map(|time| time.0)
+}
+
+/// A time as `--from` takes it, in a log that begins at `start`. Later days have their number.
+pub fn written(at: Duration, start: Duration) -> String {
+    match day(at).saturating_sub(day(start)) {
+        0 => TimeOfDay(at).to_string(),
+        later => format!("{}/{}", later + 1, TimeOfDay(at)),
     }
 }
 
@@ -29,10 +55,13 @@ pub fn day(at: Duration) -> u64 {
     at.as_secs() / DAY.as_secs()
 }
 
-/// The first moment with this time of day between `least` and `end`. If there is none, the one that is nearest to the
-/// time between `start` and `end`.
-pub fn moment(of_day: Duration, least: Duration, start: Duration, end: Duration) -> Duration {
+/// The moment of a limit in a log from `start` to `end`. Without a day it is the first one with this time of day
+/// between `least` and `end`; if there is none, the one that is nearest to the log.
+pub fn moment(Limit { day: nth, of_day }: Limit, least: Duration, start: Duration, end: Duration) -> Duration {
     let on = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + of_day;
+    if let Some(nth) = nth {
+        return on(day(start) + u64::from(nth) - 1);
+    }
     let mut days = (day(start).saturating_sub(1)..=day(end) + 1).map(on);
     let inside = days.clone().find(|at| (least..=end).contains(at));
     let distance = |at: &Duration| start.saturating_sub(*at).max(at.saturating_sub(end));
