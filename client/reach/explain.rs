@@ -3,20 +3,38 @@
 use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::session::route::Route;
+use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 
 use crate::terminal::options::{Audience, Options};
 
 const NOWHERE: &str = "it is at none of the addresses in --cluster";
 
-/// What the client waits for.
-pub fn waiting<C>(route: &Route<C>) -> String {
-    match (route.whom, route.slow_disk()) {
-        (_, Some(node)) => format!("the disk of {node} is slow"),
-        (Whom::Anybody | Whom::One(_), _) => "no answer yet".to_string(),
-        _ if is_unconfirmed(route) => "the leader has not confirmed it yet".to_string(),
-        _ => "no leader yet".to_string(),
+/// What the client waits for, and which nodes are stopped.
+pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
+    let what = match (route.whom, route.slow_disk()) {
+        (_, Some(node)) => return format!("the disk of {node} is slow"),
+        (Whom::Anybody | Whom::One(_), _) => "no answer yet",
+        _ if is_unconfirmed(route) => "not confirmed yet",
+        _ => "no leader yet",
+    };
+    match &stopped(route, cluster)[..] {
+        [] => what.to_string(),
+        [node] => format!("{what}; {node} is stopped"),
+        [others @ .., last] => format!("{what}; {} and {last} are stopped", others.join(", ")),
     }
+}
+
+/// The nodes at whose addresses nothing runs. If the user's list is not in the order of the nodes, their addresses.
+fn stopped<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String> {
+    let listed = || cluster.members().zip(&route.endpoints().all);
+    let in_order = listed().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
+    let is_stopped = |endpoint: &Endpoint<C>| {
+        let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
+        !is_up && endpoint.problem.as_ref().is_some_and(|problem| matches!(problem.why, Why::NoSuchName | Why::Refused))
+    };
+    let stopped = listed().filter(|(_, endpoint)| is_stopped(endpoint));
+    stopped.map(|((node, address), _)| if in_order { node.to_string() } else { address.to_string() }).collect()
 }
 
 /// The error if the connected node has refused a request, and every other node would do the same.

@@ -115,14 +115,13 @@ fn a_node_in_a_long_sync_is_not_called_down_and_the_client_names_its_disk() {
     slow.set_sync(100_000);
     let output = slow.client(&["--timeout", "4", "append", "x"]);
     let errors = text(&output.stderr);
-    let (_waiting, error) = errors.split_once('\n').unwrap_or_default();
     let leader = format!(
         "node_{0} at {1}: leads, but has not confirmed it; slow disk: ",
         slow.leader,
         slow.lab.address(slow.leader)
     );
     let parts = ["(it may still be committed)", &leader, "Cure: the disk of node_"];
-    gave_up(&Output { stderr: error.into(), ..output.clone() }, &parts);
+    gave_up(&output, &parts);
     assert!(!errors.contains("majority") && !errors.contains("half"), "{errors}");
 
     let status = slow.client(&["status", "--json"]);

@@ -139,11 +139,8 @@ fn waiting_is_said_and_what_an_end_would_mean() {
     });
     let output = client(&[&looking.address], &["--timeout", "4", "append", "x"]);
     let why = text(&output.stderr);
-    assert!(
-        why.starts_with("client: no leader yet, 1 s left\n") || why.starts_with("client: no leader yet, 2 s"),
-        "{why}"
-    );
-    assert_eq!(why.matches(" yet, ").count(), 1, "once: {why}");
+    assert!(why.starts_with("client: no leader yet (timeout 4 s)\n"), "{why}");
+    assert_eq!(why.matches(" yet").count(), 1, "once: {why}");
     let mut answered = 0;
     // It led when the string was sent.
     let closing = Played::new(move |line| match line {
@@ -157,10 +154,22 @@ fn waiting_is_said_and_what_an_end_would_mean() {
     });
     let output = client(&[&closing.address], &["--timeout", "4", "append", "x"]);
     let why = text(&output.stderr);
-    assert!(why.starts_with("client: no leader yet") && why.contains("left; what was sent may still be"), "{why}");
+    assert!(why.starts_with("client: no leader yet") && why.contains("\nclient: what was sent may still be"), "{why}");
     // The client does not report a short wait.
     let output = client(&[&looking.address], &["--timeout", "1", "append", "x"]);
-    assert!(!text(&output.stderr).contains(" yet, "), "{output:?}");
+    assert!(!text(&output.stderr).contains(" yet"), "{output:?}");
+}
+
+#[test]
+fn a_client_that_waits_names_the_stopped_nodes() {
+    let first =
+        Played::new(|_| say(&STATUS_1.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none")));
+    let dead = [nobody(), nobody()];
+    let why = |places: &[&str]| text(&client(places, &["--timeout", "3", "append", "x"]).stderr).to_string();
+    let in_order = why(&[&first.address, &dead[0], &dead[1]]);
+    assert!(in_order.contains("client: no leader yet; node_2 and node_3 are stopped"), "{in_order}");
+    let swapped = why(&[&dead[0], &first.address]);
+    assert!(swapped.contains(&format!("client: no leader yet; {} is stopped", dead[0])), "{swapped}");
 }
 
 #[test]

@@ -129,7 +129,12 @@ pub fn failed(output: &Output, code: i32, parts: &[&str]) {
 pub fn gave_up(output: &Output, parts: &[&str]) {
     // A cure has the path of this program.
     let why = text(&output.stderr).replace(&program("client"), "client");
-    let lines: Vec<&str> = why.lines().collect();
+    // Before that it may have said what it waits for.
+    let waits = |line: &&str| {
+        let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "what was sent may"];
+        starts.iter().any(|start| line.starts_with(&format!("client: {start}")))
+    };
+    let lines: Vec<&str> = why.lines().skip_while(waits).collect();
     let [first, tried @ .., cure] = &lines[..] else { panic!("one line: {why}") };
     assert!(first.starts_with("client: ") && first.len() < 250, "{why}");
     assert!(!tried.is_empty() && tried.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{why}");
