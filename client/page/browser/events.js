@@ -1,7 +1,7 @@
 // Finds the last event of a run, and names it in a sentence. steps.js has its steps.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, sentences } = Page;
+  const { fold, meaning, sentences } = Page;
   const { clipped, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
@@ -68,10 +68,10 @@
    * @param {Line} line a TRUNCATE line
    * @param {State} before the state before it
    */
-  function ofTruncate({ node, first, last }, before) {
+  function ofTruncate({ node, first, last, words }, before) {
     const string = fold.cell(before.nodes[node - 1], first.i)?.w || '';
     const kind = fold.copies(before, first.i, first.t).committed ? 'committed' : 'uncommitted';
-    const what = first.i < last.i ? `${last.i - first.i + 1} ${kind} entries` : `its ${kind} entry${string.includes('"') ? ` ${clipped(string)}` : ''}`;
+    const what = first.i < last.i ? `${last.i - first.i + 1} ${kind} entries${words ? ` (${clipped(words)})` : ''}` : `its ${kind} entry${string.includes('"') ? ` ${clipped(string)}` : ''}`;
     // The client may have sent its string again, to the new leader.
     const lead = fold.leader(before);
     const again = lead && string.includes('"') ? lead.cells.findIndex((/** @type {any} */ { t, w }) => t > first.t && w === string) : -1;
@@ -85,6 +85,19 @@
    * @param {number} pos
    */
   const candidatesOf = (lines, pos) => [...new Set(near(lines, pos).filter((one) => one.kind === 'voteSelf' && one.term === lines[pos].term).map((one) => one.node))];
+
+  /**
+   * By how much the timer of an elected node was the first; '' if no voter has said it.
+   * @param {Line[]} lines
+   * @param {number} pos of the line in which it becomes the leader
+   */
+  function headStart(lines, pos) {
+    const timers = lines.slice(Math.max(0, pos - NEAR), pos + NEAR).filter((one) => meaning.hasTimer(one) && one.term === lines[pos].term);
+    // With several candidates the voters' timers do not tell why this one has won.
+    if (!timers.length || candidatesOf(lines, pos).length > 1) return '';
+    const next = timers.reduce((a, b) => (b.timerLeft < a.timerLeft ? b : a));
+    return ` Its timer fired ${meaning.timerLeft(next)} before that of node_${next.node}.`;
+  }
 
   /**
    * The sentence of an event, as a function of the state: a string is committed later, for example.
@@ -102,7 +115,7 @@
       case 'election': {
         const voters = near(tape.lines, pos).filter((one) => one.kind === 'granted' && !one.pre && one.term === line.term && one.peer === line.node).map((one) => one.node);
         const votes = voters.length ? `, with its own vote and ${voters.length > 1 ? 'those' : 'that'} of ${names(voters)}` : '';
-        return withTrouble(`${node} was elected leader of term ${line.term}${votes}.`);
+        return withTrouble(`${node} was elected leader of term ${line.term}${votes}.${headStart(tape.lines, pos)}`);
       }
       case 'candidates': {
         const candidates = candidatesOf(tape.lines, pos);

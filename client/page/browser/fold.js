@@ -36,6 +36,13 @@
   const cell = (node, i) => node.cells[i - node.first];
   const has = (node, i, t) => (i < node.first ? i > 0 : Boolean(cell(node, i)) && cell(node, i).t === t);
 
+  // The known strings among these entries of a node: `"a"`, `"a", "b"`, `"a" … "z"`, or ''.
+  function strings(node, { first, last }) {
+    const cells = node.cells.slice(Math.max(0, first.i - node.first), Math.max(0, last.i + 1 - node.first));
+    const all = cells.map(({ w }) => w).filter((words) => words.includes('"'));
+    return all.length > 2 ? `${all[0]} … ${all.at(-1)}` : all.join(', ');
+  }
+
   function put(node, { first, last, end: text, at }) {
     const keep = first.i - node.first;
     if (keep < 0 || first.i > end(node) + 1) {
@@ -282,6 +289,6 @@
     return { rows, count, size, needs: Math.floor(size / 2) + 1, committed };
   }
 
-  const fold = { empty, of, apply, clone, leader, trouble, nextIndex, agreed, waiting, copies, end, cell, has };
+  const fold = { empty, of, apply, clone, leader, trouble, nextIndex, agreed, waiting, copies, end, cell, has, strings };
   Object.assign(Page, { fold });
 })();

@@ -2,7 +2,7 @@
 // and Ousterhout, extended version; "thesis": Ongaro's dissertation).
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold } = Page;
+  const { fold, lasted } = Page;
   const name = (id) => `node_${id}`;
   const entry = (id) => `${id.i}@${id.t}`;
   const span = (line) => (line.first.i === line.last.i ? entry(line.first) : `${entry(line.first)}..${entry(line.last)}`);
@@ -14,10 +14,14 @@
   // The request of a client. A string alone is appended to the lab's log; `put` and `append-to` also name a key.
   const asks = ({ words }) => (words[0] === '"' ? `append ${words}` : words);
 
+  // Does the line say how much time a voter's own election timer had left?
+  const hasTimer = (line) => Number.isFinite(line.timerLeft);
+  const timerLeft = (line) => (line.timerLeft < 100 ? `${line.timerLeft} ms` : lasted(line.timerLeft));
+
   const SHORT = {
     start: () => 'starts',
     state: (line) => `is ${line.role === 'LEADER' ? 'the' : 'a'} ${role(line)}`,
-    term: (line) => `t${line.from} → t${line.term}`,
+    term: (line) => `t${line.from} → t${line.term}${hasTimer(line) ? ` · timer: ${timerLeft(line)} left` : ''}`,
     voteSelf: () => 'votes for itself',
     granted: (line) => `${line.pre ? 'would vote' : 'votes'} for ${name(line.peer)}`,
     denied: (line) => `${line.pre ? 'would not vote' : 'no vote'} for ${name(line.peer)}`,
@@ -29,7 +33,7 @@
     append: (line) => `+ ${span(line)} ${line.words}`,
     replicated: (line) => `${span(line)} on ${name(line.peer)} · ${line.copies}/${line.size}`,
     commit: (line) => `✓ ${span(line)} ${line.words}`,
-    truncate: (line) => `✂ ${span(line)}`,
+    truncate: (line) => `✂ ${span(line)} ${line.words || ''}`.trim(),
     peer: (line) => `${name(line.peer)} ${line.state}`,
     made: (line) => `snapshot through ${entry(line.last)}`,
     installed: (line) => `takes snapshot through ${entry(line.last)}`,
@@ -63,7 +67,9 @@
       CANDIDATE: ['It starts a new term, votes for itself and asks all others for their vote.', '§5.2'],
       LEADER: ['A majority has voted for it in this term. Two majorities share a node, and a node votes once a term, so there can be no other leader of this term.', '§5.2'],
     })[line.role],
-    term: (line) => [`It learns of a newer term and takes it; its vote is free again. (${line.why})`, '§5.1'],
+    term: (line) => (hasTimer(line)
+      ? [`A candidate of a newer term asks for its vote, so it takes that term. Its own timer would have fired ${timerLeft(line)} later: each node draws its timeout at random, and the shortest one wins.`, '§5.1, §5.2']
+      : [`It learns of a newer term and takes it; its vote is free again. (${line.why})`, '§5.1']),
     voteSelf: () => ['A candidate gives its own vote to itself. From here on it votes for nobody else in this term.', '§5.2'],
     granted: (line) => (line.pre
       ? [`It would vote for ${name(line.peer)}: it hears no leader, and ${name(line.peer)}'s log is at least as new as its own. This promises nothing.`, 'thesis §9.6']
@@ -87,7 +93,7 @@
         ? ['A majority has it on disk, and it is of the leader\'s own term. It can never be lost: every later leader has it.', '§5.3, §5.4.2']
         : ['It is of an older term. A leader may commit such an entry only together with a later one of its own term, which a majority has on disk.', '§5.4.2']
       : ['The leader says that it is committed, so this node applies it to its store.', '§5.3']),
-    truncate: (line) => [`It removes entries that were never committed: ${line.why}. A leader's log wins.`, '§5.3, Figure 7'],
+    truncate: (line) => [`It removes entries that were never committed${line.words ? ` (${line.words})` : ''}: ${line.why}. A leader's log wins.`, '§5.3, Figure 7'],
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs a majority that can talk, not all.`, '§2'],
     made: (line) => [`It keeps the state through ${entry(line.last)} and removes the log before it.`, '§7'],
     installed: (line) => [`The leader's log does not reach back to what this node needs, so it takes the leader's snapshot through ${entry(line.last)}.`, '§7'],
@@ -220,6 +226,6 @@
     return { found, words: `${has}, but ${lead ? 'the' : 'a'} leader has to count them first.`, missing };
   }
 
-  const meaning = { short, named, flight, long, isWords, readable, stale, timer, entryStory, role, letter, message, SIGNS };
+  const meaning = { short, named, flight, long, isWords, hasTimer, timerLeft, readable, stale, timer, entryStory, role, letter, message, SIGNS };
   Object.assign(Page, { meaning });
 })();

@@ -202,7 +202,7 @@
     }
 
     // The arc around a node is what is left of its longest election timeout. A node draws its timeout at random after
-    // each heartbeat, and no line says it. So the timer fires somewhere in the thin part of the arc.
+    // each heartbeat, and no line says it in advance. So the timer fires somewhere in the thin part of the arc.
     timer(part, node, now, condition) {
       const runs = condition === 'up' && node.high > 0 && node.role !== 'LEADER' && node.resetAt > 0;
       const left = runs ? Math.max(0, 1 - Math.max(0, now - node.resetAt) / node.high) : 0;

@@ -116,7 +116,7 @@
     })[line.role],
     askedAgain: () => 'asked again whether the others would vote (pre-vote)',
     voteSelf: (line) => `started an election in term ${line.term}, voted for itself, and asked the others for votes`,
-    term: (line) => `learned of term ${line.term}`,
+    term: (line) => `learned of term ${line.term}${meaning.hasTimer(line) ? `, ${meaning.timerLeft(line)} before its own timer would have fired` : ''}`,
     granted: (line) => (line.pre ? `would vote for node_${line.peer}` : `voted for node_${line.peer}`),
     denied: (line) => `${line.pre ? 'would' : 'did'} not vote for node_${line.peer}${line.why ? `: ${line.why}` : ''}`,
     received: (line) => `counted ${line.votes} of ${line.size} ${line.pre ? 'pre-votes' : 'votes'}${majority(line.votes, line.size)}`,
@@ -128,7 +128,7 @@
     },
     replicated: (line) => `counted ${line.copies} of ${line.size} copies${majority(line.copies, line.size)}`,
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
-    truncate: (line) => `removed its entries from index ${line.first.i} on: the leader has others there`,
+    truncate: (line) => `removed its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: the leader has others there`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
     fault: (line) => (isPause(line) ? `paused for ${lasted(line.by)}` : undefined),
     // Only a student's nodes have these.

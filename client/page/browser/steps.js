@@ -1,7 +1,7 @@
 // The steps of an event (events.js): the few lines that explain it, each with a sentence.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, isElected, sentences } = Page;
+  const { fold, isElected, meaning, sentences } = Page;
   const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
@@ -127,8 +127,9 @@
       const committed = copied.find((one) => one.kind === 'commit' && one.node === line.node);
       const soon = after.filter((one) => one.at - line.at < TOGETHER);
       const beats = tape.head.student ? firstOfEach(soon.filter((one) => one.kind.startsWith('beat'))) : [];
+      const timers = lines.filter((one) => meaning.hasTimer(one) && one.term === line.term);
       return [
-        ...changes(tape, lines), ...(earlier ? failed(lines, earlier.term) : []), asked, ...promises, ...votes(lines, line.term),
+        ...changes(tape, lines), ...(earlier ? failed(lines, earlier.term) : []), asked, ...promises, ...timers, ...votes(lines, line.term),
         last(own, (one) => one.kind === 'received' && !one.pre), line, written, ...copied.filter((one) => one.n <= committed?.n), ...beats,
       ];
     },

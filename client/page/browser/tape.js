@@ -156,7 +156,10 @@
 
     fold(state, from, to, keep) {
       for (let pos = from; pos < to; pos++) {
-        fold.apply(state, this.lines[pos]);
+        const line = this.lines[pos];
+        // A TRUNCATE line has only the ids of its entries. Their strings are in the state before it.
+        if (line.kind === 'truncate') line.words ||= fold.strings(fold.of(state, line.node), line);
+        fold.apply(state, line);
         if (keep && (pos + 1) % this.step === 0 && this.checkpoints[this.checkpoints.length - 1].pos < pos + 1) {
           this.checkpoints.push({ pos: pos + 1, state: fold.clone(state) });
           if (this.checkpoints.length > MAX_CHECKPOINTS) {

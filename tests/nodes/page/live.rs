@@ -43,12 +43,14 @@ fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
     browser.wait("Page.fold.leader(Page.run.state()).commit > 1");
     let new = leader(&browser);
     let voter = 6 - old - new;
+    browser.wait(&says(&format!("s before that of node_{voter}.")));
     has_in_order(
         &steps(&browser),
         &[
             &format!("Before: node_{old} leads term"),
             &format!("The leader, node_{old}, stopped."),
             &format!("node_{new} got no heartbeat"),
+            "s before its own timer would have fired.",
             &format!("node_{voter} voted for node_{new}."),
             "2 of 3 votes: a majority",
             &format!("node_{new} became the leader"),
@@ -123,6 +125,11 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
             format!("{led}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
             "node_1 removed its uncommitted entry \"a\"",
             &["node_1 wrote \"a\"", "node_2 became the leader", "All links work", "node_1 removed", "node_1 copied"],
+        ),
+        (
+            format!("{led}partition 1 | 2 3\nappend 1 a\nappend 1 b\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
+            "node_1 removed 2 uncommitted entries (\"a\", \"b\")",
+            &["node_1 removed its entries from index 2 on (\"a\", \"b\")"],
         ),
     ] {
         let log = folder.path().join("run.log");
