@@ -56,7 +56,7 @@ fn write(batch: Vec<FeedItem>, tape: &Tape) {
             FeedItem::Line(_, line) => lines.push(line),
             FeedItem::Found(node) => notes.push((node, None)),
             FeedItem::Lost(node, why) => notes.push((node, Some(why))),
-            FeedItem::Ended(..) => {}
+            FeedItem::Earlier(_) | FeedItem::Ended(..) => {}
         }
     }
     order::sort(&mut lines, WatchedLine::event);

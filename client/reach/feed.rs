@@ -30,6 +30,8 @@ const LONGEST: Duration = Duration::from_millis(300);
 /// What the feed says about a node.
 pub enum FeedItem {
     Line(NodeId, WatchedLine),
+    /// What a node had printed before the feed began, unless the caller gets these lines as [`FeedItem::Line`].
+    Earlier(Vec<String>),
     /// The client is connected to it. The lines that the node remembered were sent before this.
     Found(NodeId),
     /// The client is not connected to it, and why. Lines may be missing until it is found again.
@@ -128,10 +130,10 @@ impl Watched {
             lines.push(connection.receive_line(ATTEMPT)?.ok_or(NoAnswer::from(Why::Silent))?.to_string());
         }
         if !self.past {
-            // The caller does not want these older lines. After a lost connection the last of them shows which lines
-            // are new.
+            // After a lost connection the last of these older lines shows which lines are new.
             self.last = lines.last().cloned().unwrap_or_default();
             self.past = true;
+            news.send(FeedItem::Earlier(std::mem::take(&mut lines))).map_err(|_| Over::Unread)?;
         }
         // If the connection was lost, but the node went on, the first of these lines were sent already.
         let known = lines.iter().rposition(|line| *line == self.last).map_or(0, |at| at + 1);
@@ -281,9 +283,11 @@ mod tests {
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
             FeedItem::Found(node) => format!("{node} is found"),
             FeedItem::Lost(node, why) => format!("{node} is lost: {}", &why[..10]),
+            FeedItem::Earlier(lines) => format!("{} earlier", lines.len()),
             FeedItem::Ended(..) => "ended".to_string(),
         };
         let (lost, found) = ("node_2 is lost: ", "node_2 is found");
+        assert_eq!(next(), "1 earlier");
         assert_eq!([next(), next(), next()], [found, "12:00:00.002", "12:00:00.003"]);
         assert_eq!([next(), next(), next()], [&format!("{lost}error busy"), "12:00:00.004", found]);
         assert_eq!(next(), format!("{lost}connection"));

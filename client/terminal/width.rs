@@ -3,22 +3,33 @@
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::process::{Command, Stdio};
+use std::sync::Once;
 use std::thread;
 use std::time::Duration;
 
-/// The width of standard output's terminal, in characters.
+/// The width of standard output's terminal, in characters, at the start of a command.
 pub fn columns() -> Option<u64> {
+    wait_for_size().filter(|columns| *columns > 0)
+}
+
+/// The same later on, without waiting.
+pub fn columns_now() -> Option<u64> {
     ask_stty().filter(|columns| *columns > 0)
 }
 
 /// Does a person look at standard output? docker-compose 1.29 also makes a terminal if the output goes into a file, but
-/// that one has no size. Other terminals may get their size a moment after the start.
+/// that one has no size.
 pub fn is_seen() -> bool {
-    let has_size = |tried| {
-        thread::sleep(Duration::from_millis(if tried > 0 { 100 } else { 0 }));
-        ask_stty() != Some(0)
-    };
-    io::stdout().is_terminal() && (0..10).any(has_size)
+    io::stdout().is_terminal() && wait_for_size() != Some(0)
+}
+
+/// `docker run -t` and `docker exec -t` set the size a moment after the start. This waits up to 1 s for it, once.
+fn wait_for_size() -> Option<u64> {
+    static WAITED: Once = Once::new();
+    WAITED.call_once(|| {
+        (0..10).take_while(|_| ask_stty() == Some(0)).for_each(|_| thread::sleep(Duration::from_millis(100)));
+    });
+    ask_stty()
 }
 
 /// std cannot read the width of the terminal, so this runs `stty`.

@@ -1,6 +1,6 @@
 //! The commands that a user types while the cluster runs.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Read};
 use std::thread;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use raft_lab::types::NodeId;
 
 use crate::reach::thread::start_thread;
 use crate::terminal::output::Failure;
+use crate::terminal::screen::in_background;
 
 pub const HELP: &str = "stop N kills node N, start N revives it, quit ends all, help says more";
 /// The longest command, in bytes.
@@ -90,15 +91,6 @@ fn understand(line: &str) -> ConsoleCommand {
         _ => None,
     };
     order.unwrap_or_else(|| ConsoleCommand::Unclear(format!("{:?}", line.trim_end())))
-}
-
-/// Whether this program runs in the background, as after `client cluster &`. Without `/proc` the answer is false.
-pub fn in_background() -> bool {
-    let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return false };
-    // The fields after the program's name in parentheses: state, parent, group, session, terminal, foreground group.
-    let Some((_, rest)) = stat.rsplit_once(')') else { return false };
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    matches!((fields.get(2), fields.get(5)), (Some(group), Some(foreground)) if group != foreground && *foreground != "-1")
 }
 
 #[cfg(test)]

@@ -1,14 +1,18 @@
-//! `client watch`: the events of all nodes as they happen, in one order. `rows` makes them short for people,
-//! `live_rows` shows these rows on a terminal.
+//! `client watch`: the events of all nodes as they happen, in one order.
+//!
+//! `rows` makes them short for people, with `story_faults` and `uncommitted`. `live_rows` writes these rows for a
+//! terminal. There the output begins with the last election, which `election` finds.
 
+mod election;
 mod live_rows;
 mod rows;
+mod story_faults;
+mod uncommitted;
 
 use std::collections::BTreeSet;
-use std::env;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_lab::event::{Fact, order};
 use raft_lab::types::NodeId;
@@ -16,18 +20,19 @@ use raft_lab::types::NodeId;
 use crate::reach::feed::{self, FeedItem, WatchedLine, gather};
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print, report};
+use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
-use live_rows::LiveRows;
+pub use live_rows::LiveRows;
 
 pub const COMMAND: Command = Command {
     usage: "watch [--no-heartbeats]",
     summary: "the events of all nodes as they happen, merged",
     help: "Prints what all nodes print, as it happens, until Ctrl-C. The lines are in the order of their times, but each cause comes
-before its effect. Earlier lines are not printed. Standard error says when a node is lost, and when it is back.
+before its effect. Standard error says when a node is lost, and when it is back.
 
-A terminal gets short rows. F, P, C and L are the roles: follower, pre-candidate, candidate, leader. Heartbeats share one
-row, which counts them until something else happens. An event that two nodes log is shown once: a vote at the voter. A pipe
-or a file gets every line in full: client watch > run.log
+A terminal gets short rows, from the last election on. F, P, C and L are the roles: follower, pre-candidate, candidate,
+leader. Heartbeats share one row, which counts them, and so do the faults of a story. An event that two nodes log is shown
+once: a vote at the voter. A pipe or a file gets only new lines, each in full: client watch > run.log
 
   --no-heartbeats   leave the heartbeats out
 ",
@@ -41,8 +46,8 @@ const QUEUE: usize = 10_000;
 /// While a node is lost, the lines of the others are held back for at most this many pauses: if it comes back, its
 /// START belongs before them.
 const MOST_PAUSES: usize = 5;
-/// The assumed width of a terminal that does not say it.
-const USUAL_WIDTH: usize = 80;
+/// How long a terminal waits at the start for the earlier lines of a node that is slow or stopped.
+const EARLIER_PATIENCE: Duration = Duration::from_millis(1500);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.no_words("watch")?;
@@ -50,12 +55,12 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     feed::watch(options.cluster.members(), false, &sender)?;
     drop(sender);
     // On a terminal the rows are short, for a person. A program gets each line as it came.
-    let can_rewrite = env::var_os("TERM").is_none_or(|term| term != "dumb");
     let colors = palette::wanted();
-    let mut screen = width::is_seen().then(|| LiveRows::new(colors, can_rewrite));
+    let mut rows = width::is_seen().then(|| LiveRows::new(colors, None));
+    let mut first = rows.as_mut().map(|rows| from_last_election(&news, options.cluster.size(), rows));
     let heartbeats = !arguments.has("--no-heartbeats");
     let mut lost = BTreeSet::new();
-    while let Some(mut batch) = gather(&news, Duration::MAX) {
+    while let Some(mut batch) = first.take().or_else(|| gather(&news, Duration::MAX)) {
         if !lost.is_empty() {
             batch.extend(until_quiet(&news));
         }
@@ -68,23 +73,49 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             }
         }
         // On a terminal the START row already says that the node is back.
-        let seen = |node| screen.is_some() && lines.iter().any(|line| starts(line, node));
+        let seen = |node| rows.is_some() && lines.iter().any(|line| starts(line, node));
         let notes: String = others.into_iter().filter_map(|news| note(news, &mut lost, seen)).collect();
         order::sort(&mut lines, WatchedLine::event);
         let mut text = String::new();
-        match &mut screen {
-            _ if lines.is_empty() => {}
-            Some(screen) => text = screen.show(&lines, columns()),
+        match &mut rows {
+            Some(rows) => {
+                lines.iter().for_each(|line| rows.push(line));
+                // The last rows of a lost node come before the message.
+                if !notes.is_empty() {
+                    rows.make_way();
+                }
+                text = rows.write(Screen::now());
+            }
             None => lines.iter().for_each(|line| line.push(&mut text, colors)),
-        }
-        // The last rows of a lost node come before the message.
-        if !notes.is_empty() {
-            text.extend(screen.as_mut().map(|screen| screen.make_way(columns())));
         }
         print(&text)?;
         report(notes);
     }
     Ok(())
+}
+
+/// The first items of the feed, after the lines that the nodes remember since the last election.
+fn from_last_election(news: &Receiver<FeedItem>, nodes: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
+    let deadline = Instant::now() + EARLIER_PATIENCE;
+    let (mut earlier, mut items, mut heard) = (Vec::new(), Vec::new(), BTreeSet::new());
+    while (heard.len() as u64) < nodes
+        && let Some(left) = deadline.checked_duration_since(Instant::now())
+        && let Ok(item) = news.recv_timeout(left)
+    {
+        match item {
+            FeedItem::Earlier(lines) => earlier.extend(lines.iter().map(|line| WatchedLine::read(line))),
+            FeedItem::Found(node) | FeedItem::Lost(node, _) => {
+                heard.insert(node);
+                items.push(item);
+            }
+            _ => items.push(item),
+        }
+    }
+    earlier.retain(|line| line.event().is_some());
+    order::sort(&mut earlier, WatchedLine::event);
+    let shown = earlier.split_off(election::last_election(&earlier));
+    earlier.iter().for_each(|line| rows.skip(line));
+    shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
 /// Takes lines until there is a pause. If a node comes back, the others log that before this program is connected to
@@ -107,7 +138,7 @@ fn note(news: FeedItem, lost: &mut BTreeSet<NodeId>, seen: impl Fn(NodeId) -> bo
     match news {
         FeedItem::Lost(node, why) => {
             lost.insert(node);
-            Some(format!("-- {node} is lost: {why}; the client tries to reach it until it is back\n"))
+            Some(format!("-- {node} is lost: {why}\n"))
         }
         FeedItem::Found(node) if lost.remove(&node) && !seen(node) => Some(format!("-- {node} is back\n")),
         _ => None,
@@ -116,11 +147,6 @@ fn note(news: FeedItem, lost: &mut BTreeSet<NodeId>, seen: impl Fn(NodeId) -> bo
 
 fn starts(line: &WatchedLine, node: NodeId) -> bool {
     line.event().is_some_and(|event| event.node == node && matches!(event.fact, Fact::Start { .. }))
-}
-
-/// The width of the terminal now: it may have been resized.
-fn columns() -> usize {
-    width::columns().and_then(|columns| columns.try_into().ok()).unwrap_or(USUAL_WIDTH)
 }
 
 #[cfg(test)]

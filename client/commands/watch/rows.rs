@@ -1,12 +1,14 @@
 //! The log for people: events become rows. A message is one row, at its sender. If several nodes log the same, they
-//! share a row. Heartbeats are counted. A pipe gets every line instead (`mod.rs`).
+//! share a row. Heartbeats are counted, and so are the faults of a story. A pipe gets every line instead (`mod.rs`).
 
 use std::time::Duration;
 
 use raft_lab::event::order::on_its_day;
-use raft_lab::event::{Event, Fact, PeerState, Source, Span, StartSettings};
+use raft_lab::event::{Event, Fact, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
+use super::story_faults::StoryFaults;
+use super::uncommitted::Uncommitted;
 use crate::reach::feed::WatchedLine;
 
 /// If two nodes log the same within this time, they share a row. It is short, since after a halt a terminal may show
@@ -17,10 +19,16 @@ const TOGETHER: Duration = Duration::from_secs(1);
 pub enum WatchRow {
     /// An event, and the nodes that have logged it.
     Event { nodes: Vec<NodeId>, event: Event },
+    /// A TRUNCATE, with the strings that it removes.
+    Removed { event: Event, entries: Span, why: Reason },
     /// Heartbeats, which share a row.
     Beats(Beats),
+    /// The faults of a story, which share a row.
+    Faults(StoryFaults),
     /// A line that is no event that this program knows.
     Text(String),
+    /// A message of this program.
+    Message(String),
 }
 
 /// Heartbeats of one leader in one term, without another event between them. The leader and each follower log them, so
@@ -51,19 +59,20 @@ impl Beats {
     }
 }
 
-/// The rows that are not shown yet, and the heartbeats since the last of them.
+/// The rows that are not shown yet, and the counts that go on.
 #[derive(Default)]
 pub struct Rows {
     rows: Vec<WatchRow>,
     beats: Vec<Beats>,
+    faults: Option<StoryFaults>,
+    uncommitted: Uncommitted,
 }
 
 impl Rows {
     pub fn push(&mut self, line: &WatchedLine) {
-        let Some(event) = line.event() else {
-            self.end_beats();
-            return self.rows.push(WatchRow::Text(line.text().to_string()));
-        };
+        let Some(event) = line.event() else { return self.push_text(WatchRow::Text(line.text().to_string())) };
+        self.uncommitted.observe(event);
+        self.rows.extend(self.faults.take_if(|faults| faults.is_over_at(event)).map(WatchRow::Faults));
         let leader = match &event.fact {
             Fact::HeartbeatSent { .. } => event.node,
             Fact::HeartbeatReceived { from } => *from,
@@ -79,8 +88,29 @@ impl Rows {
         }
     }
 
+    /// Takes a line without making a row of it.
+    pub fn skip(&mut self, line: &WatchedLine) {
+        line.event().into_iter().for_each(|event| self.uncommitted.observe(event));
+    }
+
+    pub fn push_text(&mut self, row: WatchRow) {
+        self.end_beats();
+        self.rows.push(row);
+    }
+
+    /// The counts become rows.
+    pub fn end_counts(&mut self) {
+        self.rows.extend(self.faults.take().map(WatchRow::Faults));
+        self.end_beats();
+    }
+
+    /// The counts begin again, and get no rows.
+    pub fn forget_counts(&mut self) {
+        (self.faults, self.beats) = (None, Vec::new());
+    }
+
     /// Another event follows: the heartbeats before it become a row. A single heartbeat gets none.
-    pub fn end_beats(&mut self) {
+    fn end_beats(&mut self) {
         self.rows.extend(self.beats.drain(..).filter(|beats| beats.count > 1).map(WatchRow::Beats));
     }
 
@@ -94,7 +124,39 @@ impl Rows {
         &self.beats
     }
 
+    /// The faults of a story that may go on.
+    pub fn faults(&self) -> Option<&StoryFaults> {
+        self.faults.as_ref()
+    }
+
     fn push_event(&mut self, event: &Event) {
+        if self.faults.as_mut().is_some_and(|faults| faults.add(event)) {
+            return;
+        }
+        match &event.fact {
+            Fact::Fault { .. } if let Some(faults) = StoryFaults::begin(event) => self.faults = Some(faults),
+            Fact::Truncate { first, last, why } if let Some(entries) = self.uncommitted.span(*first, *last) => {
+                self.rows.push(WatchRow::Removed { event: event.clone(), entries, why: why.clone() });
+            }
+            Fact::Term { .. } => self.push_timer(event),
+            _ => self.push_or_share(event),
+        }
+    }
+
+    /// The timers of all voters stand together, before their votes: so these can share a row.
+    fn push_timer(&mut self, event: &Event) {
+        let of_others = |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
+        let is_timer = |row: &WatchRow| match row {
+            WatchRow::Event { event: other, .. } => {
+                matches!(other.fact, Fact::Term { .. }) && other.term == event.term && is_together(other, event)
+            }
+            _ => false,
+        };
+        let later = self.rows.iter().rev().take_while(of_others).position(is_timer).unwrap_or(0);
+        self.rows.insert(self.rows.len() - later, WatchRow::Event { nodes: vec![event.node], event: event.clone() });
+    }
+
+    fn push_or_share(&mut self, event: &Event) {
         if let Some(WatchRow::Event { nodes, event: last }) = self.rows.last_mut()
             && nodes[..] == [event.node]
             && let Some(both) = joined(last, event)
@@ -119,11 +181,12 @@ impl Rows {
     }
 }
 
-/// Does another row show this too? A vote is shown at the voter, and a new term with the next event of the node. A
-/// candidate always votes for itself, and a node that works is connected.
+/// Does another row show this too? A vote is shown at the voter, and a new term with the next event of the node, unless
+/// its line tells of the node's timer. A candidate always votes for itself, and a node that works is connected.
 fn is_shown_elsewhere(fact: &Fact) -> bool {
     match fact {
-        Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } | Fact::Term { .. } => true,
+        Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } => true,
+        Fact::Term { why, .. } => why.timer_left().is_none(),
         Fact::Peer { state, .. } => *state == PeerState::Connected,
         _ => false,
     }
@@ -133,7 +196,11 @@ fn are_alike(one: &Event, other: &Event) -> bool {
     let key = |event: &Event| (event.term, event.role);
     // Each START names its node.
     let can_be = !matches!(other.fact, Fact::Start { .. });
-    can_be && key(one) == key(other) && one.fact == other.fact && one.at.abs_diff(other.at) < TOGETHER
+    can_be && key(one) == key(other) && one.fact == other.fact && is_together(one, other)
+}
+
+fn is_together(one: &Event, other: &Event) -> bool {
+    one.at.abs_diff(other.at) < TOGETHER
 }
 
 /// Both facts as one, if they are about consecutive entries. Entries from a client keep their own rows, since each has

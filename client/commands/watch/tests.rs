@@ -1,5 +1,7 @@
+use super::election::last_election;
 use super::live_rows::LiveRows;
 use crate::reach::feed::WatchedLine;
+use crate::terminal::screen::Screen;
 use crate::terminal::width::columns_of;
 
 /// The leader of three nodes ends, a string is appended, and it comes back.
@@ -22,7 +24,7 @@ const RUN: &str = r#"
 23:47:34.956 node_1 t1  PRE-CAND  VOTE       pre-vote received from node_3: 2 of 3 #18msqp
 23:47:34.956 node_1 t2  CANDIDATE STATE      pre-candidate -> candidate: 2 of 3 would vote for it #19hxnw
 23:47:34.956 node_1 t2  CANDIDATE VOTE       voted for node_1 (itself): 1 of 3 #20iafm
-23:47:34.967 node_3 t2  FOLLOWER  TERM       t1 -> t2: node_1 is at t2 #18beyf
+23:47:34.967 node_3 t2  FOLLOWER  TERM       t1 -> t2: node_1 is at t2; my own timer had 0.412 s left #18beyf
 23:47:34.967 node_3 t2  FOLLOWER  VOTE       granted to node_1 #19gyct
 23:47:34.968 node_1 t2  CANDIDATE VOTE       received from node_3: 2 of 3 #21xujq
 23:47:34.968 node_1 t2  LEADER    STATE      candidate -> leader: 2 of 3 votes #22ebwi
@@ -69,6 +71,7 @@ const SHOWN: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent to node_1
 23:47:34 node_1 P t1 STATE follower -> pre-candidate: no heartbeat for 9.049 s
 23:47:34 node_3 F t1 VOTE pre-vote granted to node_1 for t2
 23:47:34 node_1 C t2 STATE pre-candidate -> candidate: 2 of 3 would vote for it
+23:47:34 node_3 F t2 TERM node_1 is at t2; my own timer had 0.412 s left
 23:47:34 node_3 F t2 VOTE granted to node_1
 23:47:34 node_1 L t2 STATE candidate -> leader: 2 of 3 votes
 23:47:34 node_1 L t2 APPEND 2@2 no-op: opens term 2
@@ -93,34 +96,39 @@ fn lines(text: &str) -> Vec<WatchedLine> {
     text.trim_start().lines().map(WatchedLine::read).collect()
 }
 
+impl LiveRows {
+    fn show(&mut self, lines: &[WatchedLine], width: usize) -> String {
+        lines.iter().for_each(|line| self.push(line));
+        self.write(Screen { width, rewrites: true })
+    }
+}
+
 /// What a terminal shows after this was written to it.
 fn write(shown: &mut Vec<String>, written: &str) {
-    let written = written.replace("\x1b[?7l", "").replace("\x1b[?7h", "");
-    for (number, piece) in written.split("\x1b[").enumerate() {
-        let mut rows = piece;
-        if let Some((up, rest)) = piece.split_once("A\r").filter(|_| number > 0) {
-            shown.truncate(shown.len() - up.parse::<usize>().unwrap());
-            assert_eq!(rest, "", "the rows below are deleted, too");
-            continue;
-        } else if number > 0 {
-            rows = piece.strip_prefix('J').unwrap_or_else(|| panic!("{written:?}"));
-        }
-        assert!(rows.is_empty() || rows.ends_with('\n'), "the cursor is on a row of its own: {written:?}");
-        shown.extend(rows.lines().map(str::to_string));
+    let mut rows = written.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
+    if let Some((up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
+        let up: usize = up.parse().unwrap();
+        assert!(rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == up, "all are erased: {written:?}");
+        shown.truncate(shown.len() - up);
+        rows = rest.trim_start_matches("\x1b[J");
     }
+    let rows = rows.replace("\x1b[K", "");
+    assert!(!rows.contains('\x1b'), "no other control code: {written:?}");
+    assert!(rows.is_empty() || rows.ends_with('\n'), "the cursor is on a row of its own: {written:?}");
+    shown.extend(rows.lines().map(str::to_string));
 }
 
 /// However the lines arrive, the heartbeats that go on are one row.
 #[test]
 fn a_dead_leader_and_its_return_fit_on_a_screen() {
-    let (mut screen, mut shown) = (LiveRows::new(false, true), Vec::new());
+    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
     write(&mut shown, &screen.show(&lines(RUN), 80));
     assert_eq!(shown.join("\n") + "\n", SHOWN);
     assert!(shown.iter().all(|row| columns_of(row) <= 80));
     let since_the_election = shown.iter().skip_while(|row| !row.contains("no heartbeat")).count();
     assert!(since_the_election < 24, "{since_the_election} rows, and one for the cursor");
 
-    let (mut screen, mut shown) = (LiveRows::new(false, true), Vec::new());
+    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
     for line in lines(RUN) {
         write(&mut shown, &screen.show(&[line], 80));
         let beats = shown.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
@@ -133,16 +141,21 @@ fn a_dead_leader_and_its_return_fit_on_a_screen() {
 
 #[test]
 fn a_terminal_that_cannot_rewrite_gets_no_control_codes() {
-    let mut screen = LiveRows::new(false, false);
-    let mut written: String = lines(RUN).into_iter().map(|line| screen.show(&[line], 80)).collect();
+    let (mut screen, dumb) = (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, rewrites: false });
+    let mut written = String::new();
+    for line in lines(RUN) {
+        screen.push(&line);
+        written.push_str(&screen.write(dumb));
+    }
     assert!(!written.contains(['\x1b', '\r']) && !written.contains("node_2, node_3\n"), "{written}");
-    written.push_str(&screen.make_way(80));
+    screen.make_way();
+    written.push_str(&screen.write(dumb));
     assert!(written.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"), "before a message: {written}");
 }
 
 #[test]
 fn rows_that_may_have_been_wrapped_are_not_written_again() {
-    let (mut screen, mut shown) = (LiveRows::new(true, true), String::new());
+    let (mut screen, mut shown) = (LiveRows::new(true, None), String::new());
     let beat = |second| {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };
@@ -150,12 +163,12 @@ fn rows_that_may_have_been_wrapped_are_not_written_again() {
         shown.push_str(&screen.show(&lines(&beat(second)), width));
         shown.push('|');
     }
-    let row = |text: &str| format!("\x1b[?7l\x1b[32m\x1b[2m{text}\x1b[0m\n\x1b[?7h");
+    let row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
     let expected = [
         row("12:00:01 node_1 L t1 HEARTBEAT sent to node_2, node_3, node_4, node_5"),
         row("12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to node_2,"),
-        format!("\x1b[1A\r\x1b[J{}", row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")),
-        row("12:00:07 "),
+        format!("\x1b7\x1b[1A\r\x1b[K{}\x1b8", row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")),
+        String::new(),
     ];
     assert_eq!(shown, expected.join("|") + "|");
 }
@@ -163,7 +176,7 @@ fn rows_that_may_have_been_wrapped_are_not_written_again() {
 /// A leader that is cut off goes on for a while. And where the leader is not heard, a follower's lines count.
 #[test]
 fn each_leader_has_its_own_heartbeats() {
-    let (mut screen, mut shown) = (LiveRows::new(false, true), Vec::new());
+    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
     let said = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:02.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
@@ -206,5 +219,80 @@ fn rows_are_shared_only_if_nothing_is_lost() {
 12:00:19 node_1 F t1 FAULT healed
 12:00:29 node_2 F t1 FAULT healed
 "#;
-    assert_eq!(LiveRows::new(false, true).show(&lines(said), 80), shown);
+    assert_eq!(LiveRows::new(false, None).show(&lines(said), 80), shown);
+}
+
+/// The rows of these lines, if they arrive one by one.
+fn one_by_one(text: &str) -> Vec<String> {
+    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
+    lines(text).into_iter().for_each(|line| write(&mut shown, &screen.show(&[line], 80)));
+    shown
+}
+
+#[test]
+fn the_last_election_begins_with_its_first_timeout() {
+    let first = |text: &str| lines(text).get(last_election(&lines(text))).map(|line| line.text()[..39].to_string());
+    let timeout = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
+    assert_eq!(first(RUN).as_deref(), timeout);
+    let earlier = "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
+23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
+    assert_eq!(first(&format!("{earlier}{RUN}")).as_deref(), timeout);
+    // The winner was restarted, and remembers nothing of it.
+    let voter: Vec<&str> = RUN.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
+    assert_eq!(first(&voter.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
+    let beats: Vec<&str> = RUN.lines().filter(|line| line.contains("HEARTBEAT")).collect();
+    assert_eq!(first(&beats.join("\n")), None);
+}
+
+#[test]
+fn the_timers_of_the_voters_stand_before_their_shared_vote() {
+    let said = "12:00:07.001 node_2 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 1.304 s left
+12:00:07.001 node_2 t1  FOLLOWER  VOTE       granted to node_1
+12:00:07.002 node_1 t1  LEADER    STATE      candidate -> leader: 2 of 3 votes
+12:00:07.003 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 0.020 s left
+12:00:07.003 node_3 t1  FOLLOWER  VOTE       granted to node_1";
+    let shown = "12:00:07 node_2 F t1 TERM node_1 is at t1; my own timer had 1.304 s left
+12:00:07 node_3 F t1 TERM node_1 is at t1; my own timer had 0.020 s left
+12:00:07 node_2, node_3 F t1 VOTE granted to node_1
+12:00:07 node_1 L t1 STATE candidate -> leader: 2 of 3 votes
+";
+    assert_eq!(LiveRows::new(false, None).show(&lines(said), 80), shown);
+}
+
+#[test]
+fn the_faults_of_a_story_share_a_row_and_other_faults_do_not() {
+    let said = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost
+12:00:02.000 node_1 t1  FOLLOWER  FAULT      timer off: the timers stand still
+12:00:02.100 node_2 t1  FOLLOWER  FAULT      hold 1 3: what this node says to node_1, node_3 waits
+12:00:02.200 node_1 t1  FOLLOWER  FAULT      timeout: the election timer fires now
+12:00:02.200 node_1 t1  PRE-CAND  STATE      follower -> pre-candidate: no heartbeat for 4.019 s
+12:00:03.900 node_2 t1  FOLLOWER  FAULT      pass 1: what waits for node_1 arrives now
+12:00:05.000 node_2 t1  FOLLOWER  FAULT      heal: the timers go on
+12:00:09.000 node_2 t1  FOLLOWER  FAULT      heal: there is nothing to heal
+12:00:19.000 node_2 t1  FOLLOWER  FAULT      timer off: the timers stand still";
+    let shown = [
+        "12:00:01 node_1 F t1 FAULT loss 2 30%: of what this node says to node_2, 30% is",
+        "         lost",
+        "12:00:02 node_1 F t1 FAULT timeout: the election timer fires now",
+        "12:00:02 node_1 P t1 STATE follower -> pre-candidate: no heartbeat for 4.019 s",
+        "12:00:05 node_1, node_2 FAULT 4 lines, last: heal",
+        "12:00:09 node_2 F t1 FAULT heal: there is nothing to heal",
+        "12:00:19 node_2 F t1 FAULT timer off: the timers stand still",
+    ];
+    assert_eq!(one_by_one(said), shown);
+}
+
+#[test]
+fn removed_strings_are_named_if_their_lines_were_seen() {
+    let said = r#"12:00:01.000 node_1 t1  LEADER    APPEND     2@1 "a" from client
+12:00:01.000 node_1 t1  LEADER    APPEND     3@1 "b" from client
+12:00:09.000 node_2 t2  LEADER    COMMIT     3@2 "c"
+12:00:10.000 node_1 t2  FOLLOWER  TRUNCATE   2@1..3@1: leader node_2 has 2@2 there
+12:00:10.000 node_3 t2  FOLLOWER  TRUNCATE   7@1: leader node_2 has 7@2 there"#;
+    let shown = [
+        r#"12:00:10 node_1 F t2 TRUNCATE 2@1..3@1 2 entries "a" … "b": leader node_2 has"#,
+        "         2@2 there",
+        "12:00:10 node_3 F t2 TRUNCATE 7@1: leader node_2 has 7@2 there",
+    ];
+    assert_eq!(one_by_one(said)[3..], shown);
 }

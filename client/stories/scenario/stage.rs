@@ -98,7 +98,7 @@ impl Stage {
             limit = Duration::ZERO;
             match heard {
                 FeedItem::Line(node, line) => self.heard.push((node, line)),
-                FeedItem::Found(_) => {}
+                FeedItem::Earlier(_) | FeedItem::Found(_) => {}
                 // A line that is no event. `verify` takes it for one that was cut off, and so accepts that lines are
                 // missing.
                 FeedItem::Lost(node, _) => {
@@ -236,6 +236,26 @@ impl Stage {
         }
         nodes.iter().try_for_each(|node| self.cast.start(*node))?;
         self.need("all nodes answer", &|stage| stage.statuses(&nodes)).map(drop)
+    }
+
+    /// Waits until all running nodes are in one term, follow the leader if there is one, and have all entries. Right
+    /// after a partition they do not, and without their timers they never would.
+    pub fn catch_up(&mut self) -> Played {
+        let nodes = self.running();
+        let statuses = self.need("all nodes answer", &|stage| stage.statuses(&nodes))?;
+        let end = |status: &NodeStatus| (status.last.term, status.last.index);
+        let newest = statuses.iter().map(end).max().unwrap_or_default();
+        let have_caught_up = |all: &[NodeStatus]| {
+            let leader = status::leader(all).map(|leader| leader.node);
+            let follows = |one: &NodeStatus| leader.is_none() || one.leader == leader;
+            all.iter().all(|one| one.term == all[0].term && end(one) >= newest && follows(one))
+        };
+        if have_caught_up(&statuses) {
+            return Ok(());
+        }
+        self.heal()?;
+        self.need("all nodes have caught up", &|stage| stage.statuses(&nodes).filter(|all| have_caught_up(all)))
+            .map(drop)
     }
 
     /// Ends own nodes, and heals given ones. Returns all lines of each node.

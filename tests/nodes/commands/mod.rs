@@ -8,6 +8,6 @@ mod fault;
 mod first_day;
 mod keys;
 mod scenario;
+mod terminal;
 mod verify;
-mod watch;
 mod written;

@@ -8,6 +8,7 @@ pub mod installed;
 pub mod judge;
 pub mod marked;
 pub mod played;
+pub mod terminal;
 pub mod web;
 
 use std::io::{self, BufRead, BufReader, Read, Write};

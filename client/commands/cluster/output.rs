@@ -1,0 +1,106 @@
+//! The output of `client cluster`. A pipe or a file gets whole lines. A terminal gets the short rows of `client watch`,
+//! and the whole lines go into a log file.
+
+use std::env;
+use std::fs::File;
+use std::io::Write;
+use std::path::{self, PathBuf};
+
+use raft_lab::text::random::Random;
+use raft_lab::types::NodeId;
+
+use crate::commands::watch::LiveRows;
+use crate::reach::feed::WatchedLine;
+use crate::terminal::output::{Failure, print};
+use crate::terminal::screen::Screen;
+use crate::terminal::{palette, width};
+
+pub struct ClusterOutput {
+    /// The whole lines since the last [`ClusterOutput::flush`].
+    lines: String,
+    to: Destination,
+}
+
+enum Destination {
+    Stdout {
+        colors: bool,
+    },
+    /// `file` is `None` after a failed write.
+    Terminal {
+        rows: Box<LiveRows>,
+        path: PathBuf,
+        file: Option<File>,
+    },
+}
+
+impl ClusterOutput {
+    /// On a terminal `footer` stays in the last row.
+    pub fn new(colors: bool, footer: String) -> ClusterOutput {
+        let mut output = ClusterOutput { lines: String::new(), to: Destination::Stdout { colors } };
+        if width::is_seen() {
+            let path = log_path();
+            match File::create_new(&path) {
+                Ok(file) => {
+                    let rows = Box::new(LiveRows::new(colors, Some(footer)));
+                    output.to = Destination::Terminal { rows, path, file: Some(file) };
+                }
+                Err(error) => output.say(&format!("cannot create {}: {error}; whole lines follow", path.display())),
+            }
+        }
+        output
+    }
+
+    /// The file with the whole lines, if standard output does not get them.
+    pub fn log_file(&self) -> Option<&PathBuf> {
+        if let Destination::Terminal { path, .. } = &self.to { Some(path) } else { None }
+    }
+
+    pub fn line(&mut self, node: NodeId, line: &WatchedLine) {
+        let colors = matches!(self.to, Destination::Stdout { colors: true });
+        let name = format!("{node}  |");
+        self.lines.push_str(&if colors { palette::paint(node, &name) } else { name });
+        self.lines.push(' ');
+        line.push(&mut self.lines, colors);
+        match &mut self.to {
+            Destination::Terminal { rows, .. } if line.event().is_some() => rows.push(line),
+            Destination::Terminal { rows, .. } => rows.say(&format!("{node}: {}", line.text())),
+            Destination::Stdout { .. } => {}
+        }
+    }
+
+    /// A message of this program, of one line or several.
+    pub fn say(&mut self, message: &str) {
+        for line in message.lines() {
+            self.lines.push_str(&format!("client  | {line}\n"));
+            if let Destination::Terminal { rows, .. } = &mut self.to {
+                rows.say(line);
+            }
+        }
+    }
+
+    /// The terminal has echoed a line that the user typed.
+    pub fn typed(&mut self) {
+        if let Destination::Terminal { rows, .. } = &mut self.to {
+            rows.keep_above_input();
+        }
+    }
+
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        let lines = std::mem::take(&mut self.lines);
+        let Destination::Terminal { rows, path, file } = &mut self.to else { return print(&lines) };
+        if lines.is_empty() {
+            return Ok(());
+        }
+        if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(lines.as_bytes())) {
+            rows.say(&format!("cannot write to {}: {error}; the file ends here", path.display()));
+            *file = None;
+        }
+        print(&rows.write(Screen::now()))
+    }
+}
+
+/// The file stays after the program has ended, so that `client verify` can read it.
+fn log_path() -> PathBuf {
+    let folder = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
+    folder.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))
+}

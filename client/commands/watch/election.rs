@@ -1,0 +1,33 @@
+//! Finds the last election in the lines that the nodes remember.
+
+use raft_lab::event::{Event, Fact};
+use raft_lab::types::Role;
+
+use crate::reach::feed::WatchedLine;
+
+/// The index of the line with which the last election begins, with its rounds that had no winner. If the lines have no
+/// election, this is their end. They must be sorted.
+pub fn last_election(lines: &[WatchedLine]) -> usize {
+    let events = || lines.iter().enumerate().filter_map(|(at, line)| Some((at, line.event()?)));
+    // The winner may have been restarted since, and has lost its lines then. A voter shows the election, too.
+    let votes = events().filter(|(_, event)| is_vote(event));
+    let Some((end, vote)) = votes.max_by_key(|(at, event)| (event.term, std::cmp::Reverse(*at))) else {
+        return lines.len();
+    };
+    let had_leader = |event: &Event| event.node == vote.node && event.fact.is_heartbeat();
+    let last_heartbeat = events().rfind(|(at, event)| *at < end && had_leader(event));
+    let since = last_heartbeat.map_or(0, |(at, _)| at);
+    events().find(|(at, event)| *at >= since && is_of_election(event)).map_or(end, |(at, _)| at)
+}
+
+fn is_vote(event: &Event) -> bool {
+    matches!(event.fact, Fact::VotedForItself { .. } | Fact::Granted { pre: false, .. })
+}
+
+fn is_of_election(event: &Event) -> bool {
+    match &event.fact {
+        Fact::State { .. } => event.role != Role::Follower,
+        Fact::Term { why, .. } => why.timer_left().is_some(),
+        fact => fact.topic() == "VOTE",
+    }
+}

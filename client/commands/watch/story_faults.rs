@@ -1,0 +1,52 @@
+//! Counts the FAULT lines with which a story, such as that of `split-vote`, moves messages one by one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use raft_lab::event::order::on_its_day;
+use raft_lab::event::{Event, Fact};
+use raft_lab::text::Tokens;
+use raft_lab::types::NodeId;
+use raft_lab::wire::fault::{Fault, read_fault};
+
+/// After this time without such a line, the story has ended or waits for its reader.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// FAULT lines that share a row. Other events do not end the count, because a story causes them all the time.
+#[derive(Debug)]
+pub struct StoryFaults {
+    pub nodes: BTreeSet<NodeId>,
+    pub last: Event,
+    pub count: u64,
+}
+
+impl StoryFaults {
+    /// `None` unless the event is a fault that holds messages or stops the timers.
+    pub fn begin(event: &Event) -> Option<StoryFaults> {
+        let begins = matches!(fault_of(event)?, Fault::Held { .. } | Fault::Timer { .. });
+        begins.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
+    }
+
+    /// Counts the event if it is such a line. A story also cuts links with `loss`, and ends with `heal`.
+    pub fn add(&mut self, event: &Event) -> bool {
+        let belongs = matches!(
+            fault_of(event),
+            Some(Fault::Held { .. } | Fault::Timer { .. } | Fault::Loss { .. } | Fault::Heal)
+        );
+        if belongs {
+            self.nodes.insert(event.node);
+            (self.last, self.count) = (event.clone(), self.count + 1);
+        }
+        belongs
+    }
+
+    pub fn is_over_at(&self, event: &Event) -> bool {
+        on_its_day(event.at, self.last.at, false) > self.last.at + PAUSE
+    }
+}
+
+/// The fault that a FAULT line announces: `hold 2 3: what this node says …`
+pub fn fault_of(event: &Event) -> Option<Fault> {
+    let Fact::Fault { text } = &event.fact else { return None };
+    read_fault(&mut Tokens::new(text.split(':').next()?)).ok()
+}
