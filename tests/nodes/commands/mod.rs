@@ -7,6 +7,7 @@ mod columns;
 mod fault;
 mod first_day;
 mod keys;
+mod play;
 mod scenario;
 mod terminal;
 mod verify;
