@@ -158,6 +158,7 @@ impl Interpreter<'_> {
     /// Switches all timers off. A story begins without a leader, so the leader of a given cluster is killed, and starts
     /// again as a follower.
     fn begin(&mut self) -> Played {
+        self.stage.catch_up()?;
         self.set_timers(&self.stage.running(), false)?;
         self.connected()?;
         self.settle()?;

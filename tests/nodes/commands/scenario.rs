@@ -135,6 +135,44 @@ fn it_plays_on_a_cluster_that_runs() {
 }
 
 #[test]
+fn a_story_waits_for_a_follower_that_is_behind() {
+    let lab = Lab::start_with(3, &CALM);
+    let leader = lab.wait_for_leader();
+    lab.wait_for_equal_logs();
+    // The timer of node_1 fires first in the story, and it needs the whole log to win.
+    if leader == 1 {
+        lab.fault(1, "cut 2 3").unwrap();
+        lab.wait_until("another leader", || lab.leader().filter(|leader| *leader != 1));
+    }
+    lab.fault(1, "cut 2 3").unwrap();
+    lab.append("node_1 lacks this");
+    let played =
+        client(&[&["--cluster", &lab.peers(), "scenario", "typical-run", "--quiet"], &TIMERS[..]].concat(), b"");
+    assert_eq!(played.status.code(), Some(0), "{}\n{}", said(&played), lab.story());
+}
+
+#[test]
+fn the_lines_of_two_played_stories_are_two_runs() {
+    let play = |story: &str| client(&["play", "-"], story.as_bytes()).stdout;
+    let both = [play("lab 3\ntimer 1\ndeliver\n"), play("lab 3\ntimer 2\ndeliver\n")].concat();
+    let verified = client(&["verify", "-"], &both);
+    assert_eq!(verified.status.code(), Some(0), "{}", said(&verified));
+    assert!(said(&verified).contains("2 runs"), "{}", said(&verified));
+}
+
+#[test]
+fn a_story_may_have_any_line_ends() {
+    let play = |story: &str| client(&["play", "-"], story.as_bytes());
+    let story = "# A title\nlab 3\n\ntimer 1\ndeliver\nsee 1: LEADER STATE\n";
+    for end in ["\r", "\r\n", "\r\r\n"] {
+        let played = play(&story.replace('\n', end));
+        assert!(played.status.success() && played.stdout == play(story).stdout, "{end:?}: {}", said(&played));
+    }
+    assert!(said(&play("lab 3\r\rtimer 4\r")).contains("line 3, "));
+    assert!(play("lab 3\n# one\rtext\n").status.success());
+}
+
+#[test]
 fn what_cannot_be_played_is_refused() {
     for (arguments, input, why) in [
         (&["scenario", "spilt-vote"][..], "", "unknown scenario \"spilt-vote\"; did you mean split-vote?"),
