@@ -1,4 +1,4 @@
-# Three nodes, or five; a client; a web server. README.md has the commands.
+# Three nodes, or five; a demo client; a container for your commands; a web server. README.md has the commands.
 #
 # A setting below can be given for one run. In bash and zsh: PRE_VOTE=off docker compose up
 
@@ -31,6 +31,8 @@ x-client: &client
 # `up --wait` takes a service without a check for a failure.
 x-web: &web
   <<: *client
+  # So `up node_1 node_2 node_3 web` starts it, too.
+  depends_on: ["lab"]
   healthcheck: { test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080"] }
 
 services:
@@ -78,6 +80,15 @@ services:
     <<: *client
     container_name: client
     command: ["demo", "--at-start"]
+
+  # For `docker exec lab client …`. It has no ports, so it also runs if those of `web` are taken.
+  lab:
+    <<: *node
+    container_name: lab
+    hostname: lab
+    environment: { NO_COLOR: "${NO_COLOR:-}" }
+    command: ["sleep", "infinity"]
+    healthcheck: { test: ["CMD", "true"] }
 
   # Reachable from this machine only. Docker takes just these ports or fails, so they are some that hardly any program
   # has (8080 is the one that everybody has).

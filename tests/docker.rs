@@ -25,7 +25,6 @@ static TURN: Mutex<()> = Mutex::new(());
 
 /// A fresh cluster; at the end it is removed with its volumes.
 struct Lab {
-    nodes: &'static [&'static str],
     _turn: MutexGuard<'static, ()>,
 }
 
@@ -109,20 +108,20 @@ impl Lab {
         for line in docker(&["ps", "-a", "--format", project]).lines() {
             let (name, owner) = line.split_once(' ').unwrap_or((line, ""));
             assert!(
-                owner == PROJECT || !FIVE.contains(&name) && !["client", "web", "web_five"].contains(&name),
+                owner == PROJECT || !FIVE.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
                 "a container {name} is there already: end that cluster first (docker compose down)"
             );
         }
         said(&mut compose_of(5, &["down", "-v"]));
         build();
-        let lab = Lab { nodes, _turn: turn };
+        let lab = Lab { _turn: turn };
         said(&mut compose_of(nodes.len(), &["up", "-d"]));
         lab
     }
 
-    /// A one-off client, as `docker compose run --rm client …`.
+    /// `docker exec lab client …`
     fn client(&self, arguments: &[&str]) -> String {
-        said(compose_of(self.nodes.len(), &["run", "--rm", "-T", "client"]).args(arguments))
+        docker(&[&["exec", "lab", "client"], arguments].concat())
     }
 
     /// Waits until the demonstration of `up` has ended. Returns its exit code.
@@ -236,6 +235,7 @@ fn three_nodes() {
             a_wiped_volume_is_readmitted,
             a_taken_port_costs_the_web_service_alone,
             down_keeps_the_log_and_down_v_does_not,
+            the_homework_in_two_commands,
         ],
     );
 }
@@ -350,7 +350,7 @@ fn typical_run(lab: &Lab) {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
     // The nodes go on after the client's end, in the same term.
-    let hello = lab.client(&["append", "hello"]);
+    let hello = said(&mut compose(&["run", "--rm", "-T", "client", "append", "hello"]));
     assert!(hello.starts_with("ok ") && hello.ends_with(" \"hello\"\n"), "{hello}");
     lab.all_have(&NODES, &["SET 5", "hello"]);
     assert_eq!(lab.settled(&NODES).term, leader.term);
@@ -358,10 +358,12 @@ fn typical_run(lab: &Lab) {
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
-/// As scripts start the lab; the second time all runs already.
-fn up_waits_until_all_answer(_: &Lab) {
+/// As scripts start the lab; the second time all runs already. `web` brings `lab` with it.
+fn up_waits_until_all_answer(lab: &Lab) {
+    docker(&["rm", "-f", "lab"]);
     for _ in 0..2 {
         said(&mut compose(&["up", "-d", "--wait", "node_1", "node_2", "node_3", "web"]));
+        lab.client(&["status"]);
     }
 }
 
@@ -396,6 +398,7 @@ fn two_of_three_return_with_other_addresses(lab: &Lab) {
     // One of three can commit nothing, says so and does not claim success.
     let alone = output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
     assert_eq!(alone.status.code(), Some(1), "{alone:?}");
+    assert!(String::from_utf8_lossy(&alone.stderr).contains("; node_1 and node_2 are stopped"), "{alone:?}");
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(lab.client(&["append", "together"]).starts_with("ok "));
@@ -533,12 +536,12 @@ fn a_partition_through_http(lab: &Lab) {
 
 /// Docker publishes a port or fails. The nodes run anyway, and other ports are the cure.
 fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
-    docker(&["rm", "-f", "web"]);
+    docker(&["rm", "-f", "web", "lab"]);
     let taken = TcpListener::bind(("127.0.0.1", HTTP + 1)).unwrap_or_else(|error| panic!("{error}"));
     let up = output(&mut compose(&["up", "-d"]));
     let why = String::from_utf8_lossy(&up.stderr).into_owned();
     assert!(!up.status.success() && why.contains("address already in use"), "README names these words: {why}");
-    lab.settled(&NODES);
+    lab.client(&["status"]);
     let ports = format!("{}-{}", HTTP + 20, HTTP + 22);
     said(compose(&["up", "-d"]).env("HTTP_PORTS", ports));
     assert_eq!(http(HTTP + 21, "GET /", "", "").0, "200");
@@ -552,12 +555,29 @@ fn a_wiped_volume_is_readmitted(lab: &Lab) {
     let page = include_str!("../client/data.md");
     let (_, commands) =
         page.split_once("```\ndocker container stop node_3\n").expect("client/data.md empties a volume");
-    let (commands, _) = commands.split_once("docker compose run --rm client readmit node_3\n").expect("and readmits");
+    let (commands, _) = commands.split_once("docker exec lab client readmit node_3\n").expect("and readmits");
     lab.stop("node_3");
     said(Command::new("sh").args(["-ec", commands]));
     let readmitted = lab.client(&["readmit", "node_3"]);
     assert!(readmitted.ends_with(" node_3 is trusted again, with its new disk\n"), "{readmitted}");
     lab.all_have(&NODES, &["SET 5"]);
+}
+
+/// With the commands of README. The nodes have other timers here, and `scenario` must be told.
+fn the_homework_in_two_commands(_: &Lab) {
+    said(&mut compose(&["up", "-d", "lab"]));
+    let readme = include_str!("../README.md");
+    let play = readme.lines().find(|line| line.contains(" scenario typical-run ")).expect("README plays the four runs");
+    let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
+    let played = in_shell(&format!("{} {timers}", play.replace(" -it ", " ")), "");
+    assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
+    let save = "docker compose logs --no-color > run.log";
+    assert!(readme.contains(&format!("{play}\n{save}\n")));
+    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("run.log");
+    fs::write(&log, said(&mut compose(&["logs", "--no-color"]))).unwrap_or_else(|error| panic!("{error}"));
+    let verified = in_shell(&format!("docker exec -i lab client verify - < '{}'", log.display()), "");
+    let report = String::from_utf8_lossy(&verified.stdout);
+    assert!(verified.status.success() && report.contains("The lab's checklist"), "{verified:?}");
 }
 
 fn the_image(_: &Lab) {

@@ -56,7 +56,7 @@ impl Runner {
     /// How to type this command of the client.
     pub fn client(self, command: &str) -> String {
         match self {
-            Runner::Compose => format!("docker compose run --rm client {command}"),
+            Runner::Compose => format!("docker exec lab client {command}"),
             Runner::ClientCluster => format!("{} {command}", this_program()),
         }
     }
@@ -89,7 +89,7 @@ mod tests {
             (runner.start(&[NodeId(1), NodeId(3)]), runner.client("heal"))
         };
         let (start, heal) = cures("node_1:1234,node_2:1234,node_3:1234");
-        assert_eq!([&*start, &heal], ["docker container start node_1 node_3", "docker compose run --rm client heal"]);
+        assert_eq!([&*start, &heal], ["docker container start node_1 node_3", "docker exec lab client heal"]);
         let (start, heal) = cures("127.0.0.1:26001,127.0.0.1:26002,127.0.0.1:26003");
         assert_eq!(
             [&*start, &heal],

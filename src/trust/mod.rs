@@ -135,7 +135,7 @@ impl Trust {
         self.refused_by.insert(by);
         let text = format!(
             "{by} knows this node with disk {disk}, but this is disk {own}: this node neither votes nor stands for \
-             election. Give it its old data directory back; or, if a majority has kept its disks: client readmit {node} (with Docker: docker compose run --rm client readmit {node})"
+             election. Give it its old data directory back; or, if a majority has kept its disks: client readmit {node} (with Docker: docker exec lab client readmit {node})"
         );
         Some((text, true))
     }
@@ -245,7 +245,7 @@ impl Trust {
             (_, Some(lost)) => format!("{unknown}: ignored; {lost}"),
             _ => format!(
                 "{unknown}: it has forgotten its votes and its entries, so it is ignored. Give it its old data directory \
-                 back, or readmit it: client readmit {node} (with Docker: docker compose run --rm client readmit {node})"
+                 back, or readmit it: client readmit {node} (with Docker: docker exec lab client readmit {node})"
             ),
         }
     }
