@@ -43,7 +43,8 @@ pub fn show(
             let at = row.line.event.at.max(before.unwrap_or_default());
             if let Some(before) = before.replace(at) {
                 if time::day(before) != time::day(at) {
-                    screen.between(&roles, &format!("midnight, day {}", time::day(at) - time::day(table.start) + 1));
+                    screen.between(&roles, "midnight");
+                    screen.between(&roles, &format!("day {}", time::day(at) - time::day(table.start) + 1));
                 }
                 let quiet = at.saturating_sub(before);
                 if quiet > table.quiet {
