@@ -12,13 +12,16 @@ const NOWHERE: &str = "it is at none of the addresses in --cluster";
 
 /// What the client waits for, and which nodes are stopped.
 pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
+    let stopped = stopped(route, cluster);
+    let names_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let what = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
         (Whom::Anybody | Whom::One(_), _) => "no answer yet",
         _ if is_unconfirmed(route) => "not confirmed yet",
+        _ if stopped.is_empty() && route.endpoints().all.iter().any(names_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
-    match &stopped(route, cluster)[..] {
+    match &stopped[..] {
         [] => what.to_string(),
         [node] => format!("{what}; {node} is stopped"),
         [others @ .., last] => format!("{what}; {} and {last} are stopped", others.join(", ")),
