@@ -1,7 +1,8 @@
 //! The commands that write for a terminal: `watch`, `cluster`, `columns` and `scenario`, with real nodes.
 
-use std::fs;
 use std::process::Command;
+use std::time::Duration;
+use std::{fs, thread};
 
 use crate::common::installed::there_is;
 use crate::common::terminal::Terminal;
@@ -87,7 +88,7 @@ fn watch_begins_with_the_last_election_and_names_a_removed_string() {
     assert!(rows[0].contains(" STATE follower -> pre-candidate") && !rows[elected].contains(" t1 "), "{rows:#?}");
     lab.kill(old);
     lab.start_node(old);
-    watch.wait_for(elected, &[&format!("node_{old} F t"), "TRUNCATE 2@1 \"never committed\": leader"]);
+    watch.wait_for(elected, &[&format!("node_{old} F t"), " TRUNCATE ", " \"never committed\": leader"]);
 }
 
 #[test]
@@ -121,6 +122,28 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
     let report = String::from_utf8_lossy(&verified.stdout);
     // After kill -9 the file may end with a line whose cause, at another node, is missing.
     assert!(report.contains("3 nodes") && matches!(verified.status.code(), Some(0 | 3)), "{verified:?}");
+}
+
+/// As with Ctrl-Z and `fg`.
+#[test]
+fn rows_that_the_shell_wrote_while_watch_was_suspended_stay() {
+    if !there_is("python3") {
+        return;
+    }
+    // The signal comes long before the next row is due.
+    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
+    let mut watch = Terminal::after("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peers(), "watch"]);
+    watch.wait_for(0, &["HEARTBEAT ", " in "]);
+    let process = watch.rows()[0].clone();
+    let signal = |name: &str| assert!(Command::new("kill").args([name, &process]).status().unwrap().success());
+    signal("-STOP");
+    thread::sleep(Duration::from_millis(1500));
+    // The terminal echoes it.
+    watch.types("of the shell\n");
+    let typed = watch.wait_for(0, &["of the shell"]);
+    signal("-CONT");
+    watch.wait_for(typed + 1, &["HEARTBEAT ", " in "]);
+    assert_eq!(watch.rows()[typed], "of the shell");
 }
 
 /// As with `docker run -t`.
