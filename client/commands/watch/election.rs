@@ -14,9 +14,9 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
     let Some((end, vote)) = votes.max_by_key(|(at, event)| (event.term, std::cmp::Reverse(*at))) else {
         return lines.len();
     };
-    let had_leader = |event: &Event| event.node == vote.node && event.fact.is_heartbeat();
-    let last_heartbeat = events().rfind(|(at, event)| *at < end && had_leader(event));
-    let since = last_heartbeat.map_or(0, |(at, _)| at);
+    let sets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
+    let before = events().rfind(|(at, event)| *at < end && event.node == vote.node && sets_timer(event));
+    let since = before.map_or(0, |(at, _)| at);
     events().find(|(at, event)| *at >= since && is_of_election(event)).map_or(end, |(at, _)| at)
 }
 

@@ -7,7 +7,7 @@ use raft_lab::event::order::on_its_day;
 use raft_lab::event::{Event, Fact, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
-use super::story_faults::StoryFaults;
+use super::story_faults::{StoppedTimers, StoryFaults};
 use super::uncommitted::Uncommitted;
 use crate::reach::feed::WatchedLine;
 
@@ -65,13 +65,14 @@ pub struct Rows {
     rows: Vec<WatchRow>,
     beats: Vec<Beats>,
     faults: Option<StoryFaults>,
+    stopped: StoppedTimers,
     uncommitted: Uncommitted,
 }
 
 impl Rows {
     pub fn push(&mut self, line: &WatchedLine) {
         let Some(event) = line.event() else { return self.push_text(WatchRow::Text(line.text().to_string())) };
-        self.uncommitted.observe(event);
+        self.observe(event);
         self.rows.extend(self.faults.take_if(|faults| faults.is_over_at(event)).map(WatchRow::Faults));
         let leader = match &event.fact {
             Fact::HeartbeatSent { .. } => event.node,
@@ -90,7 +91,12 @@ impl Rows {
 
     /// Takes a line without making a row of it.
     pub fn skip(&mut self, line: &WatchedLine) {
-        line.event().into_iter().for_each(|event| self.uncommitted.observe(event));
+        line.event().into_iter().for_each(|event| self.observe(event));
+    }
+
+    fn observe(&mut self, event: &Event) {
+        self.stopped.observe(event);
+        self.uncommitted.observe(event);
     }
 
     pub fn push_text(&mut self, row: WatchRow) {
@@ -134,7 +140,9 @@ impl Rows {
             return;
         }
         match &event.fact {
-            Fact::Fault { .. } if let Some(faults) = StoryFaults::begin(event) => self.faults = Some(faults),
+            Fact::Fault { .. } if let Some(faults) = StoryFaults::begin(event, &self.stopped) => {
+                self.faults = Some(faults)
+            }
             Fact::Truncate { first, last, why } if let Some(entries) = self.uncommitted.span(*first, *last) => {
                 self.rows.push(WatchRow::Removed { event: event.clone(), entries, why: why.clone() });
             }

@@ -20,10 +20,24 @@ pub struct StoryFaults {
     pub count: u64,
 }
 
+/// The nodes whose timers a fault has stopped.
+#[derive(Default)]
+pub struct StoppedTimers(BTreeSet<NodeId>);
+
+impl StoppedTimers {
+    pub fn observe(&mut self, event: &Event) {
+        match (&event.fact, fault_of(event)) {
+            (_, Some(Fault::Timer { runs: false })) => _ = self.0.insert(event.node),
+            (Fact::Start { .. }, _) | (_, Some(Fault::Timer { .. } | Fault::Heal)) => _ = self.0.remove(&event.node),
+            _ => {}
+        }
+    }
+}
+
 impl StoryFaults {
-    /// `None` unless the event is a fault that holds messages or stops the timers.
-    pub fn begin(event: &Event) -> Option<StoryFaults> {
-        let begins = matches!(fault_of(event)?, Fault::Held { .. } | Fault::Timer { .. });
+    /// A story stops the timers, and then holds messages. `None` for any other event, such as a fault typed by a user.
+    pub fn begin(event: &Event, stopped: &StoppedTimers) -> Option<StoryFaults> {
+        let begins = matches!(fault_of(event)?, Fault::Held { .. }) && stopped.0.contains(&event.node);
         begins.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
     }
 

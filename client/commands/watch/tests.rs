@@ -240,6 +240,10 @@ fn the_last_election_begins_with_its_first_timeout() {
     // The winner was restarted, and remembers nothing of it.
     let voter: Vec<&str> = RUN.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(first(&voter.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
+    // The winner has heard no leader since its start.
+    let start = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
+    let restarted = format!("{earlier}\n{start}{}", &RUN[RUN.find("23:47:34.955").unwrap()..]);
+    assert_eq!(first(&restarted).as_deref(), timeout);
     let beats: Vec<&str> = RUN.lines().filter(|line| line.contains("HEARTBEAT")).collect();
     assert_eq!(first(&beats.join("\n")), None);
 }
@@ -262,22 +266,27 @@ fn the_timers_of_the_voters_stand_before_their_shared_vote() {
 #[test]
 fn the_faults_of_a_story_share_a_row_and_other_faults_do_not() {
     let said = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost
-12:00:02.000 node_1 t1  FOLLOWER  FAULT      timer off: the timers stand still
+12:00:01.500 node_1 t1  FOLLOWER  FAULT      hold 2: what this node says to node_2 waits
+12:00:02.000 node_2 t1  FOLLOWER  FAULT      timer off: the timers stand still
 12:00:02.100 node_2 t1  FOLLOWER  FAULT      hold 1 3: what this node says to node_1, node_3 waits
 12:00:02.200 node_1 t1  FOLLOWER  FAULT      timeout: the election timer fires now
 12:00:02.200 node_1 t1  PRE-CAND  STATE      follower -> pre-candidate: no heartbeat for 4.019 s
 12:00:03.900 node_2 t1  FOLLOWER  FAULT      pass 1: what waits for node_1 arrives now
 12:00:05.000 node_2 t1  FOLLOWER  FAULT      heal: the timers go on
 12:00:09.000 node_2 t1  FOLLOWER  FAULT      heal: there is nothing to heal
-12:00:19.000 node_2 t1  FOLLOWER  FAULT      timer off: the timers stand still";
+12:00:19.000 node_2 t1  FOLLOWER  FAULT      hold 1: what this node says to node_1 waits
+12:00:19.100 node_2 t1  FOLLOWER  FAULT      pass 1: what waits for node_1 arrives now";
     let shown = [
         "12:00:01 node_1 F t1 FAULT loss 2 30%: of what this node says to node_2, 30% is",
         "         lost",
+        "12:00:01 node_1 F t1 FAULT hold 2: what this node says to node_2 waits",
+        "12:00:02 node_2 F t1 FAULT timer off: the timers stand still",
         "12:00:02 node_1 F t1 FAULT timeout: the election timer fires now",
         "12:00:02 node_1 P t1 STATE follower -> pre-candidate: no heartbeat for 4.019 s",
-        "12:00:05 node_1, node_2 FAULT 4 lines, last: heal",
+        "12:00:05 node_2 FAULT 3 lines, last: heal",
         "12:00:09 node_2 F t1 FAULT heal: there is nothing to heal",
-        "12:00:19 node_2 F t1 FAULT timer off: the timers stand still",
+        "12:00:19 node_2 F t1 FAULT hold 1: what this node says to node_1 waits",
+        "12:00:19 node_2 F t1 FAULT pass 1: what waits for node_1 arrives now",
     ];
     assert_eq!(one_by_one(said), shown);
 }
