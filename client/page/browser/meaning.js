@@ -198,7 +198,7 @@
     const node = state.nodes.find((one) => one.high > 0);
     if (!node) return '';
     const range = `${node.low / 1000} to ${node.high / 1000} s`;
-    return `The arc around a follower is its election timer. It fires somewhere in the thin part, ${range} after it heard the leader: the node draws the moment at random each time, and no line says it.`;
+    return `The arc around a follower is its election timer. It fires somewhere in the thin part, ${range} after it heard the leader: the node draws the moment at random each time, and no line says it in advance.`;
   }
 
   // What a node believes about the leader when it does not know yet that a newer one leads; else ''.
