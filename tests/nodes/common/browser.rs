@@ -119,6 +119,11 @@ impl Browser {
         );
     }
 
+    /// From now on the page counts as focused, also while Tab passes through the browser's own controls.
+    pub fn keep_focused(&self) {
+        self.devtools("Emulation.setFocusEmulationEnabled", r#"{"enabled":true}"#);
+    }
+
     /// From now on the page reaches no server.
     pub fn go_offline(&self) {
         let nothing = r#"{"offline":true,"latency":0,"downloadThroughput":0,"uploadThroughput":0}"#;
