@@ -42,6 +42,9 @@ fn a_file_whose_name_looks_like_a_link_is_a_file() {
         let (_web, address) = serve(&folder, &["play", "node.py", name]);
         assert!(address.ends_with("/#story.lab.3..timer.2"), "{name}: {address}");
     }
+    // A link of one line, which has two spaces after `lab`.
+    let (_web, address) = serve(&folder, &["play", "node.py", "story.lab_20.3"]);
+    assert!(address.ends_with("/#story.lab_20.3"), "{address}");
     let mut missing = Command::new(program("client"));
     let missing = missing.current_dir(folder.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&missing.stderr).contains("no file that can be read"), "{missing:?}");
