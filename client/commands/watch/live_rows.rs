@@ -8,6 +8,7 @@ use raft_lab::types::NodeId;
 
 use super::rows::{Beats, Rows, WatchRow};
 use super::story_faults::{StoryFaults, fault_of};
+use crate::reach::faults::joined;
 use crate::reach::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::{columns_of, wrap};
@@ -121,14 +122,9 @@ impl LiveRows {
     }
 }
 
-/// `node_1, node_3`
-fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
-    nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
-}
-
 /// `node_1, node_3 F t2 APPEND 5@2 "SET 5"`
 fn words(nodes: &[NodeId], event: &Event) -> String {
-    let words = format!("{} {}", names(nodes), event.in_short());
+    let words = format!("{} {}", joined(nodes), event.in_short());
     match event.fact {
         // A follower gets all its entries from the leader, so the row does not say it.
         Fact::Append { source: Source::Leader(leader), .. } => {
@@ -150,7 +146,9 @@ fn words_of_beats(beats: &Beats) -> String {
 /// `node_1, node_2, node_3 FAULT 74 lines, last: heal`
 fn words_of_faults(StoryFaults { nodes, last, count }: &StoryFaults) -> String {
     match fault_of(last) {
-        Some(fault) if *count > 1 => format!("{} FAULT {count} lines, last: {fault}", names(nodes)),
+        Some(fault) if *count > 1 => {
+            format!("{} FAULT {count} lines, last: {fault}", joined(&Vec::from_iter(nodes.clone())))
+        }
         _ => words(&[last.node], last),
     }
 }
