@@ -15,24 +15,30 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
 
 pub const COMMAND: Command = Command {
-    usage: "append [--key KEY] [--node N] TEXT…",
-    summary: "append strings to the log, or to KEY; - reads them from standard input",
-    help: "Appends each TEXT to the log, and prints a line for it once a majority of the nodes has it on disk:
-  ok 2@1 \"SET 5\"          entry index 2, of term 1
+    usage: "append [OPTIONS] TEXT…",
+    summary: "Append strings to the replicated log",
+    help: "Append each TEXT to the replicated log. When a majority of the nodes has it on
+disk, the client prints its index and term:
+  ok 2@1 \"SET 5\"
 
+If TEXT is -, each line of standard input is appended, with up to 64 requests
+in flight.
+
+Options:
+  --key KEY          Append to the list of KEY instead, and create the key if
+                     needed. All TEXT arguments go into one entry
+  --node N           Send to node N only. Fails unless N is the leader
+  --resume SESSION   Continue an interrupted `append -` without duplicates.
+                     Use the same input, and the last SESSION that it printed
+
+Examples:
   client append \"SET 5\" \"ADD 1\"
   client append --key a mouse
   seq 1000 | client append -
 
-  -                  each line of standard input is a TEXT; up to 64 are under way at a time
-  --resume SESSION   go on after append - was cut off: use the same command and input, with the last --resume that it
-                     has printed. Missing answers are printed then, and nothing is appended twice
-  --key KEY          append to the list of this key, which need not be there yet. All TEXTs become one entry:
-                     ok 5@1 append-to \"a\" \"mouse\"
-  --node N           ask node N alone: it must lead and reach a majority
-
-However often the client has to retry, it appends no TEXT twice. If it gives up after --timeout, it says which of them
-may still be committed. A TEXT has at most 65536 bytes of UTF-8; one that starts with -- goes after a lone --.
+Retries never append a string twice. After a timeout, the error says which
+strings may still be committed. TEXT is UTF-8, up to 65536 bytes. If it starts
+with --, put the argument -- before it.
 ",
     flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--resume", Some("SESSION"))],
     run: Needs::OnNodes(run),

@@ -16,13 +16,15 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print_line};
 
 pub const COMMAND: Command = Command {
-    usage: "demo [--pause SECONDS] [--at-start]",
-    summary: "what the lab's client does: waits for a leader, appends a few strings",
-    help: "Waits for a leader, appends five strings, prints the log, and ends. If you run it again, the log has the strings twice.
+    usage: "demo [OPTIONS]",
+    summary: "Wait for a leader and append five sample strings",
+    help: "Wait for a leader, append five sample strings, and print the replicated log.
+Each run appends the strings again.
 
-  --pause SECONDS   the time between two strings; default 1
-  --at-start        for docker compose up: append nothing if the strings are there already. On a terminal it prints
-                    the help of the client instead
+Options:
+  --pause SECONDS   Time between two strings (default 1)
+  --at-start        Append nothing if the log already has the strings. On a
+                    terminal, only print the client's help. Used by Compose
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
     // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.

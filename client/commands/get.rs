@@ -12,14 +12,14 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
-    usage: "get KEY [--stale] [--node N]",
-    summary: "the list of KEY, one string per line",
+    usage: "get [OPTIONS] KEY",
+    summary: "Print the list of a key",
     help: concat!(
-        "Prints the strings in the list of KEY, one per line, in quotes:
-  \"cat\"
-  \"dog\"
-It prints all that was committed before you asked. Exit code 1: there is no such key.
+        "Print the list of KEY, one quoted string per line. The result includes every
+write that was committed before the request. The exit code is 1 if the key does
+not exist.
 
+Options:
 ",
         own_copy_help!()
     ),

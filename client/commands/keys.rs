@@ -5,14 +5,17 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
-    usage: "keys [--stale] [--node N]",
-    summary: "the keys, and how many strings the list of each has",
+    usage: "keys [OPTIONS]",
+    summary: "List all keys and the length of each list",
     help: concat!(
-        "Prints each key, and how many strings its list has:
+        "List all keys and the length of each list:
   \"a\" values=2
-  \"log\" values=5          the lab's log
-It prints all that was committed before you asked.
+  \"log\" values=5
 
+The key \"log\" holds the strings of `client append`. The result includes every
+write that was committed before the request.
+
+Options:
 ",
         own_copy_help!()
     ),

@@ -11,15 +11,18 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::Failure;
 
 pub const COMMAND: Command = Command {
-    usage: "log [--from INDEX] [--follow] …",
-    summary: "the committed strings in order, one per line",
+    usage: "log [OPTIONS]",
+    summary: "Print the committed strings",
     help: concat!(
-        "Prints the committed strings in order, one per line, without the empty entries that elections leave:
-  2@1 \"SET 5\"             entry index 2, of term 1
-It prints all that was committed before you asked.
+        "Print the committed strings in order, each with its index and term:
+  2@1 \"SET 5\"
 
-  --from INDEX   begin with this entry index
-  --follow       go on with later entries, until Ctrl-C
+The result includes every string that was committed before the request. Entries
+without a string, such as the no-op of a new leader, are not shown.
+
+Options:
+  --from INDEX   Start at this index
+  --follow       Keep printing new strings until Ctrl-C
 ",
         own_copy_help!()
     ),

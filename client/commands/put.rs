@@ -9,19 +9,23 @@ use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::Failure;
 
 pub const COMMAND: Command = Command {
-    usage: "put KEY VALUE… [--node N]",
-    summary: "replace the list of KEY by these strings; without any it is empty",
-    help: "Replaces the list of KEY by these strings, and prints a line once a majority of the nodes has that on disk:
+    usage: "put [OPTIONS] KEY [VALUE…]",
+    summary: "Replace the list of a key",
+    help: "Replace the list of KEY with the given values, or with an empty list. When a
+majority of the nodes has the entry on disk, the client prints:
   ok 4@1 put \"a\" \"cat\" \"dog\"
 
+Options:
+  --node N   Send to node N only. Fails unless N is the leader
+
+Example:
   client put a cat dog
 
-  --node N   ask node N alone: it must lead and reach a majority
+Retries never apply a write twice. After a timeout, the error says whether the
+write may still be committed. The key \"log\" is append-only.
 
-Without a VALUE the list is empty, and the key is there all the same. The key \"log\" is the lab's log: append to it.
-However often the client has to retry, it replaces the list once. If it gives up after --timeout, it says whether that
-may still be committed. KEY has 1 to 256 bytes. Key and values have at most 65536 together, in at most 1024 values.
-What starts with -- goes after a lone --.
+Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total. If KEY or a
+VALUE starts with --, put the argument -- before it.
 ",
     flags: &[("--node", Some("N"))],
     run: Needs::OnNodes(run),

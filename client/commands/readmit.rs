@@ -16,15 +16,16 @@ use crate::terminal::output::{Failure, print_line, report};
 
 pub const COMMAND: Command = Command {
     usage: "readmit N",
-    summary: "trust node N again after it has lost its disk",
-    help: "A node that has lost its data directory has forgotten its votes and its entries. So the others do not trust it when it
-comes back with an empty one; ERROR lines in the logs say so. Start the node, then readmit it:
+    summary: "Accept a node again after it has lost its disk",
+    help: "Accept node N again after it has lost its data directory. Such a node has
+forgotten its votes and entries, so the other nodes ignore it and log an ERROR.
+Start the node with an empty directory, then run:
 
   client readmit 3
   ok 12@4 node_3 is trusted again, with its new disk
 
-This commits an entry, by a majority without that node. The node then gets all entries again, and votes in later terms.
-It does no harm to ask twice, or for a node that is trusted already.
+A majority must be running without node N. The node then receives the whole log,
+and votes again from the next term. It is safe to repeat the command.
 ",
     flags: &[],
     run: Needs::OnNodes(run),

@@ -8,7 +8,6 @@ use std::env::{self, VarError};
 use std::slice;
 use std::time::Duration;
 
-use raft_lab::program::DATA_FORMAT;
 use raft_lab::settings;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::flags::{self, Flag};
@@ -45,7 +44,7 @@ pub enum Audience {
 pub struct Command {
     /// Its name, and what follows it, as in `append TEXT…`.
     pub usage: &'static str,
-    /// One line for the overall help.
+    /// One line for the list of commands.
     pub summary: &'static str,
     /// The rest of `client COMMAND --help`.
     pub help: &'static str,
@@ -55,7 +54,7 @@ pub struct Command {
 }
 
 impl Command {
-    fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         self.usage.split(' ').next().unwrap_or_default()
     }
 }
@@ -89,9 +88,17 @@ pub struct Arguments {
 }
 
 /// What the program must do.
-pub enum Invocation {
-    Print(String),
-    Run { run: Handler, options: Options, arguments: Arguments },
+pub enum Invocation<'a> {
+    Print(Page<'a>),
+    Run { command: &'a Command, run: Handler, options: Options, arguments: Arguments },
+}
+
+/// A text about the client itself. `help.rs` writes it.
+pub enum Page<'a> {
+    Version,
+    Overview,
+    AllCommands,
+    Command(&'a Command),
 }
 
 /// The command line, split into its parts.
@@ -100,6 +107,8 @@ struct CommandLine<'a> {
     command: Option<&'a Command>,
     arguments: Arguments,
     help: bool,
+    /// `help all`.
+    all: bool,
     version: bool,
 }
 
@@ -111,6 +120,9 @@ const STOP_AND_START: [(&str, &str); 4] =
     [("stop", "stop"), ("kill", "stop"), ("start", "start"), ("restart", "start")];
 
 const GLOBAL: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
+
+/// Options of released versions that no longer have an effect. They are accepted, but no help or error shows them.
+pub const OBSOLETE: [&str; 3] = ["--jobs", "--real-time", "--delay"];
 
 impl Arguments {
     pub fn has(&self, flag: &str) -> bool {
@@ -184,37 +196,37 @@ impl Options {
 type Discover = fn(Option<Cluster>, Duration) -> Result<Cluster, Failure>;
 
 /// Reads the program's arguments and environment.
-pub fn read(commands: &[&Command], discover: Discover) -> Result<Invocation, Failure> {
+pub fn read<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
     let given = env::args_os().skip(1).map(|argument| {
         let unreadable = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
         argument.into_string().map_err(unreadable)
     });
-    interpret(commands, given.collect::<Result<_, _>>()?, |name| env::var(name), discover)
+    let mut line = CommandLine::default();
+    let parsed = given.collect::<Result<_, _>>().and_then(|given| parse(&mut line, commands, given));
+    let name = line.command.map(Command::name);
+    parsed.and_then(|()| interpret(line, |name| env::var(name), discover)).map_err(|failure| failure.see_help(name))
 }
 
 fn interpret(
-    commands: &[&Command],
-    given: Vec<String>,
+    line: CommandLine<'_>,
     variable: impl Fn(&str) -> Result<String, VarError>,
     discover: Discover,
-) -> Result<Invocation, Failure> {
-    let CommandLine { command, arguments, help, version } = parse(commands, given)?;
+) -> Result<Invocation<'_>, Failure> {
+    let CommandLine { command, arguments, help, all, version } = line;
     let command = match command {
-        _ if version => return Ok(Invocation::Print(self::version())),
-        Some(command) if help => return Ok(Invocation::Print(manual(command))),
+        _ if version => return Ok(Invocation::Print(Page::Version)),
+        _ if all => return Ok(Invocation::Print(Page::AllCommands)),
+        Some(command) if help => return Ok(Invocation::Print(Page::Command(command))),
         Some(command) => command,
-        None if help => return Ok(Invocation::Print(overview(commands))),
-        None => {
-            let names: Vec<_> = commands.iter().map(|command| command.name()).collect();
-            return Err(Failure::Usage(format!("no command given; expected one of {}", names.join(", "))));
-        }
+        None if help => return Ok(Invocation::Print(Page::Overview)),
+        None => return Err(Failure::Usage("missing command".to_string())),
     };
     if let Some(other) = arguments.flags.keys().find(|given| !flags(&[command]).any(|(flag, _)| flag == **given)) {
         return Err(Failure::Usage(unknown_flag(Some(command), other)));
     }
     let needs = if let Needs::Depends(choose) = command.run { choose(&arguments) } else { command.run };
     let (Needs::OnNodes(run) | Needs::OnStartingNodes(run) | Needs::Alone(run)) = needs else {
-        return Ok(Invocation::Print(overview(commands)));
+        return Ok(Invocation::Print(Page::Overview));
     };
     let timeout = arguments.seconds("--timeout", false)?.unwrap_or(DEFAULT_TIMEOUT);
     let cluster = match (arguments.value("--cluster"), needs) {
@@ -223,11 +235,13 @@ fn interpret(
         (None, Needs::OnStartingNodes(_)) => find_cluster(variable, discover, timeout)?,
         (None, _) => find_cluster(variable, discover, Duration::ZERO)?,
     };
-    Ok(Invocation::Run { run, options: Options { cluster, timeout, audience: Audience::Terminal }, arguments })
+    let options = Options { cluster, timeout, audience: Audience::Terminal };
+    Ok(Invocation::Run { command, run, options, arguments })
 }
 
-fn parse<'a>(commands: &[&'a Command], given: Vec<String>) -> Result<CommandLine<'a>, Failure> {
-    let mut line = CommandLine { help: given.is_empty(), ..CommandLine::default() };
+/// After an error, `line` has the arguments before the invalid one.
+fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], given: Vec<String>) -> Result<(), Failure> {
+    line.help = given.is_empty();
     let mut rest = given.into_iter();
     while let Some(argument) = rest.next() {
         if argument == "--" {
@@ -236,7 +250,8 @@ fn parse<'a>(commands: &[&'a Command], given: Vec<String>) -> Result<CommandLine
         } else if argument == "--help" || argument == "-h" {
             line.help = true;
         } else if line.command.is_none() && ["--version", "-V", "version"].contains(&&*argument) {
-            return Ok(CommandLine { version: true, ..line });
+            line.version = true;
+            break;
         } else if argument.starts_with("--") {
             // An option that stands before the command may belong to any command.
             let known = line.command.as_ref().map_or(commands, slice::from_ref);
@@ -250,11 +265,13 @@ fn parse<'a>(commands: &[&'a Command], given: Vec<String>) -> Result<CommandLine
             line.arguments.words.push(argument);
         } else if argument == "help" {
             line.help = true;
+        } else if line.help && argument == "all" {
+            line.all = true;
         } else {
             line.command = Some(find(commands, &argument, rest.as_slice().first())?);
         }
     }
-    Ok(line)
+    Ok(())
 }
 
 /// The cluster that the environment names, or the one that the client finds within this time.
@@ -278,11 +295,14 @@ fn find<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Resu
                 let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
                 let [docker, terminal] =
                     [Runner::Compose, Runner::ClientCluster].map(|runner| runner.command(verb, &[NodeId(node)]));
-                format!("type {docker}, or {terminal}")
+                Some(format!("; type {docker}, or {terminal}"))
             }
-            None => meant(word, commands.iter().map(|command| command.name()), "one of "),
+            None => {
+                let names = commands.iter().map(|command| command.name());
+                nearest(word, names).map(|name| format!("; did you mean {name}?"))
+            }
         };
-        Failure::Usage(format!("unknown command {word:?}; {meant}"))
+        Failure::Usage(format!("unknown command {word:?}{}", meant.unwrap_or_default()))
     })
 }
 
@@ -293,7 +313,7 @@ fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
 
 fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
     let place = command.map_or("before the command".to_string(), |command| format!("of {}", command.name()));
-    let known = || flags(command.as_slice());
+    let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE.contains(name));
     // Somebody who types `--port` may mean a flag that takes a PORT.
     let takes = flag.trim_start_matches('-').to_uppercase();
     let like: Vec<_> = known().filter(|(_, value)| *value == Some(&*takes)).map(|(name, _)| name).collect();
@@ -327,48 +347,6 @@ pub fn meant<'a>(word: &str, known: impl Iterator<Item = &'a str>, before: &str)
     }
 }
 
-fn version() -> String {
-    format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION"))
-}
-
-fn overview(commands: &[&Command]) -> String {
-    let width = commands.iter().map(|command| command.usage.chars().count()).max().unwrap_or(0);
-    // `client node` is parsed by the node's own code, so it is not in `commands`.
-    let node = ("node N …", "one node: the program node, with its settings");
-    let rows = commands.iter().map(|command| (command.usage, command.summary)).chain([node]);
-    let lines: String = rows.map(|(usage, summary)| format!("  {usage:<width$}  {summary}\n")).collect();
-    format!(
-        "The client of raft-lab: it finds the leader by itself, waits for a slow one, survives an election in the\n\
-         middle, and never makes a change twice however often it has to retry.\n\n\
-         usage: client [--cluster LIST] [--timeout SECONDS] COMMAND …\n\n\
-         commands (client COMMAND --help says more)\n{lines}\n\
-         options\n\
-         {}\n\
-         environment\n\
-         \x20 CLUSTER         as --cluster, which wins\n\
-         \x20 CLUSTER_SIZE    N stands for node_1:1234 … node_N:1234; default: the nodes say N.\n\
-         \x20                 If these names do not resolve, the client looks for a client cluster on this machine\n\
-         \x20 NO_COLOR        set to anything: no colours\n\n\
-         exit codes\n\
-         \x20 0  done\n\
-         \x20 1  not done; the message says whether a change may still be committed\n\
-         \x20 2  wrong usage\n",
-        GLOBAL_HELP
-    )
-}
-
-const GLOBAL_HELP: &str =
-    "  --cluster LIST      where the nodes are: host:port,host:port,… in the order of their numbers,
-                      or 1=host:port,2=host:port,…
-  --timeout SECONDS   how long to go on without success; default 30
-  --help              this, or the help of a command
-  --version           the version, and the format of the data that its nodes write
-";
-
-fn manual(command: &Command) -> String {
-    format!("usage: client [--cluster LIST] [--timeout SECONDS] {}\n\n{}", command.usage, command.help)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -387,9 +365,14 @@ mod tests {
             "CLUSTER_SIZE" => Ok("5".to_string()),
             _ => Err(VarError::NotPresent),
         };
-        match interpret(&[&TEST], given, variable, |named, _| Ok(named.expect("CLUSTER_SIZE says it"))) {
+        let mut line = CommandLine::default();
+        let parsed = parse(&mut line, &[&TEST], given);
+        match parsed.and_then(|()| interpret(line, variable, |named, _| Ok(named.expect("CLUSTER_SIZE says it")))) {
             Ok(Invocation::Run { options, arguments, .. }) => Ok((options, arguments)),
-            Ok(Invocation::Print(text)) => Err(text),
+            Ok(Invocation::Print(Page::Version)) => Err("version".to_string()),
+            Ok(Invocation::Print(Page::Overview)) => Err("overview".to_string()),
+            Ok(Invocation::Print(Page::AllCommands)) => Err("all commands".to_string()),
+            Ok(Invocation::Print(Page::Command(command))) => Err(command.help.to_string()),
             Err(Failure::Usage(why)) => Err(why),
             Err(other) => Err(format!("{other:?}")),
         }
@@ -412,8 +395,10 @@ mod tests {
     #[test]
     fn wrong_usage_names_what_was_given_and_what_is_allowed() {
         for (given, why) in [
-            (&["shout"][..], "unknown command \"shout\"; expected one of say"),
-            (&["--timeout", "3"], "no command given; expected one of say"),
+            (&["shout"][..], "unknown command \"shout\""),
+            (&["sya"], "unknown command \"sya\"; did you mean say?"),
+            (&["all"], "unknown command \"all\""),
+            (&["--timeout", "3"], "missing command"),
             (&["say", "--from"], "--from needs a value: --from INDEX"),
             (&["say", "--json=1"], "--json takes no value, got \"1\""),
             (&["say", "--json", "--json"], "--json is given twice"),
@@ -454,15 +439,17 @@ mod tests {
 
     #[test]
     fn help_wins_over_everything_behind_the_command() {
-        assert_eq!(call(&["say", "--help"]).err().as_deref(), Some(manual(&TEST).as_str()));
-        assert_eq!(call(&["help", "say"]).err().as_deref(), Some(manual(&TEST).as_str()));
+        assert_eq!(call(&["say", "--help"]).err().as_deref(), Some(TEST.help));
+        assert_eq!(call(&["help", "say"]).err().as_deref(), Some(TEST.help));
+        assert_eq!(call(&["help", "all"]).err().as_deref(), Some("all commands"));
+        assert_eq!(call(&["--help", "all"]).err().as_deref(), Some("all commands"));
         assert_eq!(call(&[]).err(), call(&["--help"]).err());
     }
 
     #[test]
     fn the_version_is_no_option_of_a_command() {
         for given in ["--version", "-V", "version"] {
-            assert_eq!(call(&[given]).err(), Some(version()));
+            assert_eq!(call(&[given]).err().as_deref(), Some("version"));
         }
         assert_eq!(call(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
     }

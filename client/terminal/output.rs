@@ -28,11 +28,19 @@ impl Failure {
         }
     }
 
+    /// Adds to a usage error where to find help: for this command, or in the list of all commands.
+    pub fn see_help(self, command: Option<&str>) -> Failure {
+        match (self, command) {
+            (Failure::Usage(why), Some(name)) => Failure::Usage(format!("{why} (see client {name} --help)")),
+            (Failure::Usage(why), None) => Failure::Usage(format!("{why} (see client help all)")),
+            (other, _) => other,
+        }
+    }
+
     /// The line on standard error with which the program ends.
     pub fn last_line(&self) -> String {
         match self {
-            Failure::NotDone(why) | Failure::Refused(why) => format!("client: {why}\n"),
-            Failure::Usage(why) => format!("client: {why} (see client --help)\n"),
+            Failure::Usage(why) | Failure::NotDone(why) | Failure::Refused(why) => format!("client: {why}\n"),
             Failure::OutputClosed | Failure::Reported(_) => String::new(),
         }
     }

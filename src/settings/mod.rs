@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::event::{StartSettings, paint};
 use crate::settings::cluster::{Cluster, check_address, shown};
 use crate::text::{names, number};
-use crate::types::{MAX_CLUSTER_SIZE, NodeId};
+use crate::types::NodeId;
 
 /// The limits of an election timeout, in milliseconds. A shorter one is too short for threads to wake in time; a longer
 /// one helps no one.
@@ -93,27 +93,27 @@ impl Setting {
 }
 
 const SETTINGS: [Setting; 11] = [
-    Setting::new("--id", "NODE_ID", "N", "required")
-        .help("the number of this node, 1 to the cluster size; `node 1` is short for `node --id 1`"),
-    Setting::new("--cluster-size", "CLUSTER_SIZE", "N", "3").help("1 to 9 members, found at node_1:1234 … node_N:1234"),
-    Setting::new("--peers", "PEERS", "1=HOST:PORT,2=HOST:PORT,…", "from the size")
-        .help("where every member is, this node included; replaces node_1:1234 …"),
-    Setting::new("--listen", "LISTEN", "HOST:PORT", "0.0.0.0:own port")
-        .help("where this node listens, for the other nodes and for clients"),
+    Setting::new("--id", "NODE_ID", "N", "required").help("Number of this node; `node 1` is short for `node --id 1`"),
+    Setting::new("--cluster-size", "CLUSTER_SIZE", "N", "3")
+        .help("Number of nodes, 1 to 9, at the addresses node_1:1234 … node_N:1234"),
+    Setting::new("--peers", "PEERS", "1=HOST:PORT,2=HOST:PORT,…", "from --cluster-size")
+        .help("Addresses of all nodes, including this one"),
+    Setting::new("--listen", "LISTEN", "HOST:PORT", "0.0.0.0:<port from --peers>")
+        .help("Listen address for other nodes and for clients"),
     Setting::new("--data-dir", "DATA_DIR", "DIRECTORY", "data/node_<id>")
-        .help("where this node keeps its term, its vote and its log; made if it is not there"),
+        .help("Directory for the term, the vote and the log; created if needed"),
     Setting::new("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "LOW-HIGH", "6000-10000")
-        .help("without a leader for this many milliseconds, drawn again each time, it asks for votes"),
+        .help("Start an election after this time without a leader; random in the range"),
     Setting::new("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "MS", "2000")
-        .help("a leader says so often that it is alive; twice this must be less than LOW above"),
+        .help("How often a leader sends heartbeats; must be less than half of LOW"),
     Setting::new("--pre-vote", "PRE_VOTE", "on|off", "on")
-        .help("ask whether an election could be won before starting one; off: the plain protocol"),
+        .help("Before starting an election, ask whether the node could win it"),
     Setting::new("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "BYTES", "4194304")
-        .help("a log on disk longer than this, and than twice the last snapshot, becomes a new snapshot"),
+        .help("Take a snapshot when the log exceeds this size and twice the last snapshot"),
     Setting::new("--faults", "FAULTS", "on|off", "off")
-        .help("on: anyone who reaches the port may break this node on purpose: see `client fault --help`"),
+        .help("Allow any client to inject faults; see `client fault --help`"),
     Setting::new("--color", "COLOR", "auto|always|never", "auto")
-        .help("colours in the log; auto: on a terminal; NO_COLOR wins over COLOR"),
+        .help("Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR"),
 ];
 
 const STOP_WITH_STDIN: &str = "--stop-with-stdin";
@@ -302,33 +302,32 @@ impl Settings {
 }
 
 fn help() -> String {
-    let mut text = String::from(
-        "node: one member of a Raft cluster that keeps a replicated log of strings, and lists under keys\n\
-         \n\
-         usage: node N [FLAG VALUE]…      for example: node 1\n\
-         \n\
-         Each setting is a flag (--id 1 or --id=1) and an environment variable; the flag wins.\n",
-    );
-    for setting in &SETTINGS {
-        let left = format!("{} {}", setting.flag, setting.value);
-        let right = format!("{}, default {}", setting.variable, setting.default);
-        let right = if setting.default == "required" { format!("{}, required", setting.variable) } else { right };
-        text.push_str(&format!("\n  {left:<34} {right}\n      {}\n", setting.help));
-    }
-    text.push_str(&format!(
-        "\n  {STOP_WITH_STDIN}\n      end when standard input closes: for programs that start nodes and leave none behind\n\
-         \n  --help, --version\n\
-         \n\
-         Exit codes: 1 the node had to end (standard error says why), 2 a wrong setting.\n\
-         A cluster has at most {MAX_CLUSTER_SIZE} members; an odd number is best. Three nodes on one machine, each in its own\n\
-         terminal:\n\
-         \n  node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n  \
-         node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n  \
-         node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003\n\
-         \n\
-         or, in one command, `client cluster`.\n"
-    ));
-    text
+    let setting = |setting: &Setting| {
+        let Setting { flag, value, variable, default, help } = setting;
+        let default = if *default == "required" { "required".to_string() } else { format!("default {default}") };
+        format!("  {flag} {value}  [{variable}, {default}]\n      {help}\n")
+    };
+    let settings: String = SETTINGS.iter().map(setting).collect();
+    format!(
+        "Run one node of a raft-lab cluster.
+
+Usage: node N [OPTIONS]
+
+Options (each overrides the environment variable in brackets):
+{settings}  {STOP_WITH_STDIN}
+      Exit when standard input is closed
+  -V, --version
+      Print the version
+
+Example: three nodes on one machine, each in its own terminal. `client cluster`
+does the same in one command.
+  node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+
+Exit codes: 1 fatal error, 2 invalid setting.
+"
+    )
 }
 
 #[cfg(test)]

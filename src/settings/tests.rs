@@ -81,6 +81,6 @@ fn settings_must_fit_together() {
 fn help_fits_a_terminal() {
     let Ok(Wanted::Print(help)) = read_with(&["--help"], &[]) else { panic!() };
     for line in help.lines() {
-        assert!(line.chars().count() <= 100, "{line}");
+        assert!(line.chars().count() <= 80, "{line}");
     }
 }

@@ -367,7 +367,7 @@ fn wrong_usage_is_one_line_and_exit_code_2() {
         (&["readmit", "2"], &["readmit: expected a number from 1 to 1, got \"2\""]),
         (&["readmit"], &["readmit expects one node, like 3 or node_3, got 0 words"]),
         (&["log", "everything"], &["log takes no words, got \"everything\""]),
-        (&["shout"], &["unknown command \"shout\"", "append, log, put, get"]),
+        (&["shout"], &["unknown command \"shout\"", "client help all"]),
         (&["--cluster", "a", "status"], &["--cluster: expected host:port, got \"a\""]),
         (&["cluster", "10"], &["cluster: expected a number from 1 to 9, got \"10\""]),
         (&["cluster", "--bind", "x"], &["--bind: expected an address", "\"x\""]),
@@ -388,14 +388,35 @@ fn a_command_that_needs_no_cluster_does_not_read_it() {
 }
 
 #[test]
-fn help_is_there_for_all_and_for_each() {
-    let help = client(&["127.0.0.1:1"], &["--help"]);
-    assert_eq!(help.status.code(), Some(0));
-    for name in ["append", "log", "put", "get", "keys", "status", "watch", "demo", "readmit", "cluster", "web"] {
-        assert!(text(&help.stdout).contains(&format!("\n  {name}")), "{name}");
-        let own = client(&["127.0.0.1:1"], &[name, "--help"]);
-        assert!(text(&own.stdout).contains(&format!("SECONDS] {name}")), "{}", text(&own.stdout));
+fn the_first_help_page_fits_a_terminal_and_leads_to_all_commands() {
+    let help = |args: &[&str]| {
+        let output = client(&["127.0.0.1:1"], args);
+        assert_eq!(output.status.code(), Some(0), "{args:?}");
+        text(&output.stdout).to_string()
+    };
+    let commands = |page: &str| -> Vec<String> {
+        let rows = page.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        rows.filter(|name| name.starts_with(char::is_lowercase)).map(str::to_string).collect()
+    };
+    let first = help(&["--help"]);
+    assert_eq!(commands(&first), ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]);
+    // The command above the page and the prompt below it take two more rows.
+    assert!(first.lines().count() <= 22 && first.contains("`client help all`"), "{first}");
+    let all = commands(&help(&["help", "all"]));
+    assert_eq!(all.len(), 22, "{all:?}");
+    for name in &all {
+        assert!(help(&["help", name]).starts_with(&format!("Usage: client {name}")), "{name}");
     }
+}
+
+#[test]
+fn a_usage_error_names_the_help_of_its_command_and_no_obsolete_option() {
+    let error = |args: &[&str]| text(&client(&["127.0.0.1:1"], args).stderr).to_string();
+    assert!(error(&["shout"]).ends_with("(see client help all)\n"));
+    assert!(error(&["get"]).ends_with("(see client get --help)\n"));
+    let unknown = error(&["exam", "--job"]);
+    assert!(unknown.ends_with("(see client exam --help)\n") && unknown.contains("--only"), "{unknown}");
+    assert!(!unknown.contains("--jobs") && !unknown.contains("--real-time"), "{unknown}");
 }
 
 /// A frozen node accepts a connection and says nothing. The others are healed meanwhile.

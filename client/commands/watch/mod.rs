@@ -25,16 +25,22 @@ use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
 
 pub const COMMAND: Command = Command {
-    usage: "watch [--no-heartbeats]",
-    summary: "the events of all nodes as they happen, merged",
-    help: "Prints what all nodes print, as it happens, until Ctrl-C. The lines are in the order of their times, but each cause comes
-before its effect. Standard error says when a node is lost, and when it is back.
+    usage: "watch [OPTIONS]",
+    summary: "Follow the events of all nodes in one stream",
+    help: "Follow the events of all nodes in one stream, until Ctrl-C. Events are sorted by
+time, but a cause always comes before its effect. Lost and restored connections
+to the nodes are reported on standard error.
 
-A terminal gets short rows, from the last election on. F, P, C and L are the roles: follower, pre-candidate, candidate,
-leader. Heartbeats share one row, which counts them, and so do the faults of a story. An event that two nodes log is shown
-once: a vote at the voter. A pipe or a file gets only new lines, each in full: client watch > run.log
+On a terminal, the output starts at the last election and uses a short format:
+  - F, P, C and L mean follower, pre-candidate, candidate and leader.
+  - Heartbeats are counted in a single row.
+  - An event that two nodes log, such as a vote, is shown once.
 
-  --no-heartbeats   leave the heartbeats out
+A pipe or file receives new events only, as full log lines:
+  client watch > run.log
+
+Options:
+  --no-heartbeats   Hide heartbeats
 ",
     flags: &[("--no-heartbeats", None)],
     run: Needs::OnNodes(run),

@@ -1,0 +1,60 @@
+//! The pages of `client --help`, `client help all` and `client COMMAND --help`.
+
+use raft_lab::program::DATA_FORMAT;
+
+use crate::terminal::options::{Command, Page};
+
+/// Commands that `client help all` lists under one title.
+pub struct Group {
+    pub title: &'static str,
+    pub commands: &'static [&'static Command],
+}
+
+const USAGE: &str = "Usage: client [OPTIONS] COMMAND [ARGS]";
+
+const OPTIONS: &str = "Options:
+  --cluster LIST      Node addresses in order: host:port,host:port,…
+                      (default: the nodes of Compose or of `client cluster`)
+  --timeout SECONDS   Give up after this time without progress (default 30)
+  -V, --version       Print the version and the data format
+";
+
+const ENVIRONMENT: &str = "Environment:
+  CLUSTER        Default for --cluster. Both also accept 1=host:port,2=…
+  CLUSTER_SIZE   Number of nodes at node_1:1234, node_2:1234, … (default: ask
+                 the nodes)
+  NO_COLOR       Disable colours if set
+
+Exit codes:
+  0   Success
+  1   Failure. After a write, the error says whether it may still be committed
+  2   Usage error
+";
+
+pub fn text(page: &Page, groups: &[Group]) -> String {
+    match page {
+        Page::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
+        Page::Overview => overview(groups),
+        Page::AllCommands => all(groups),
+        Page::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
+    }
+}
+
+/// Only the first group, so that the page fits into a terminal of 80 × 24.
+fn overview(groups: &[Group]) -> String {
+    let commands: String = groups.iter().take(1).map(list).collect();
+    format!(
+        "The command-line client of raft-lab, a replicated log of strings.\n\n{USAGE}\n\n{commands}{OPTIONS}\n\
+         Run `client COMMAND --help` for details, or `client help all` for all commands.\n"
+    )
+}
+
+fn all(groups: &[Group]) -> String {
+    let commands: String = groups.iter().map(list).collect();
+    format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT}\nRun `client COMMAND --help` for details.\n")
+}
+
+fn list(group: &Group) -> String {
+    let row = |command: &&Command| format!("  {:<10}   {}\n", command.name(), command.summary);
+    format!("{}:\n{}\n", group.title, group.commands.iter().map(row).collect::<String>())
+}
