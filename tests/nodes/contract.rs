@@ -12,6 +12,9 @@ mod programs;
 mod stories;
 mod versions;
 
+/// The number grows with each release; the text around it stays.
+const NODE_VERSION: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
+
 /// Does the text have this form? `#` is a number, `*` anything up to the next space. More words may follow.
 fn has_form(text: &str, form: &str) -> bool {
     let Some(first) = form.chars().next() else { return text.is_empty() || text.starts_with(' ') };

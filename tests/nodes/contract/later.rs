@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 use super::lines::{self, assert_event};
 use super::programs::{client, expect, first_line, node, run, text};
-use super::{assert_form, has_form};
+use super::{NODE_VERSION, assert_form, has_form};
 use crate::common::installed::there_is;
 use crate::common::web::Web;
 use crate::common::{CALM, Lab, TempDir, free_port};
@@ -80,7 +80,7 @@ fn the_number_of_the_format() {
 
 #[test]
 fn the_commands_of_the_client() {
-    assert_eq!(expect(0, client(&["node", "--version"]), ""), "node (raft-lab) 0.1.0\n");
+    assert_eq!(expect(0, client(&["node", "--version"]), ""), NODE_VERSION);
     let (lab, dir) = (Lab::start_with(3, &CALM), TempDir::new());
     lab.wait_for_leader();
     let peers = lab.peers();

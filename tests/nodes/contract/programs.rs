@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
 use super::lines::assert_event;
-use super::{assert_form, assert_members, has_form};
+use super::{NODE_VERSION, assert_form, assert_members, has_form};
 use crate::common::{CALM, Lab, TempDir, free_port, program};
 
 pub fn text(bytes: &[u8]) -> &str {
@@ -71,7 +71,7 @@ const SETTINGS: [(&str, &str, &str); 9] = [
 
 #[test]
 fn node_takes_its_settings_from_flags_and_variables() {
-    assert_eq!(expect(0, node(&["--version"]), ""), "node (raft-lab) 0.1.0\n");
+    assert_eq!(expect(0, node(&["--version"]), ""), NODE_VERSION);
     let help = expect(0, node(&["--help"]), "");
     let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
     assert!(defaults.iter().all(|default| help.contains(default)), "{help}");
