@@ -109,7 +109,8 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
     let stopped = cluster.wait_for(elected, &["-- node_3 has ended"]);
     cluster.types("start 3\n");
     let started = cluster.wait_for(stopped, &["START node_3 of 3"]);
-    cluster.wait_for(started, &["node_3 F t", "COMMIT"]);
+    // It may have been the leader, and may win the next election.
+    cluster.wait_for(started, &["node_3", " COMMIT "]);
     assert!(Command::new("kill").args(["-9", &cluster.rows()[0]]).status().unwrap().success());
     cluster.wait_for_end();
 
