@@ -311,7 +311,7 @@ fn a_file_of_the_user() {
     };
     let missed = verify("");
     let why = String::from_utf8_lossy(&missed.stderr);
-    let flags = why.split_once("This is a container").and_then(|(_, cure)| cure.split_once(" run --rm "));
+    let flags = why.split_once("This is a container").and_then(|(_, help)| help.split_once(" run --rm "));
     let flags = flags.and_then(|(_, flags)| flags.split_once(" client ")).unwrap_or_else(|| panic!("{why}")).0;
     let judged = verify(flags);
     assert!(String::from_utf8_lossy(&judged.stdout).contains("two-votes.log: FAIL: "), "{flags}: {judged:?}");
@@ -325,7 +325,7 @@ fn ctrl_c_ends_a_cluster_in_one_container(_: &Lab) {
     let mut terminal = terminal.spawn().unwrap_or_else(|error| panic!("{terminal:?}: {error}"));
     let (input, output) = (terminal.stdin.take(), terminal.stdout.take());
     let greeted = output.is_some_and(|output| {
-        BufReader::new(output).lines().map_while(Result::ok).any(|line| line.contains("Ctrl-C ends all"))
+        BufReader::new(output).lines().map_while(Result::ok).any(|line| line.contains("Ctrl-C stops the cluster"))
     });
     let typed = input.map(|mut input| input.write_all(b"\x03").map(|()| input));
     let ended = (0..100).any(|_| {
@@ -487,7 +487,7 @@ fn the_first_day(lab: &Lab) {
     let table = said(compose(&["run", "--rm", "-T", "client", "status"]).env_remove("CLUSTER_SIZE"));
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 5, "{table}");
     let (list, again) = (lab.log("node_1"), said(compose_of(5, &["up"]).args(["client"])));
-    assert!(again.contains("in the log already"), "{again}");
+    assert!(again.contains("already has the sample strings"), "{again}");
     assert_eq!(lab.log("node_1"), list);
     // Roles have colours although there is no terminal.
     assert!(docker(&["logs", "node_1"]).contains("\x1b["), "no colours");
@@ -521,7 +521,7 @@ fn a_partition_through_http(lab: &Lab) {
         http(HTTP + node - 1, &format!("POST /keys/a{query}"), &head, &body)
     };
     let (code, why) = put(old, "?only=node", "minority");
-    assert!(code == "503" && why.contains("No other node was asked"), "{code} {why}");
+    assert!(code == "503" && why.contains("no other node was tried"), "{code} {why}");
     let (code, why) = put(other, "?only=node", "minority");
     assert!(code == "503", "{code} {why}");
     assert_eq!(put(other, "", "majority").0, "204", "without ?only=node it finds the leader on the other side");
@@ -534,7 +534,7 @@ fn a_partition_through_http(lab: &Lab) {
     }
 }
 
-/// Docker publishes a port or fails. The nodes run anyway, and other ports are the cure.
+/// Docker publishes a port or fails. The nodes run anyway, and other ports are the fix.
 fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
     docker(&["rm", "-f", "web", "lab"]);
     let taken = TcpListener::bind(("127.0.0.1", HTTP + 1)).unwrap_or_else(|error| panic!("{error}"));
@@ -590,7 +590,7 @@ fn the_image(_: &Lab) {
     // In another container, as a dev container, the client looks for a `client cluster` too.
     let other = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let why = String::from_utf8_lossy(&in_shell(other, "").stderr).into_owned();
-    assert!(why.contains("no client cluster is at 127.0.0.1:26001"), "{why}");
+    assert!(why.contains("127.0.0.1:26001: no `client cluster` is running"), "{why}");
     // Neither the health check nor `status` is an event of the node.
     let logs = docker(&["logs", "node_2"]);
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");

@@ -51,12 +51,12 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     // After a lone -- a - is a text like any other.
     let input = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
     match texts {
-        [] => wrong("append expects TEXT…, or - for the lines of standard input"),
+        [] => wrong("append expects TEXT…, or - to read standard input"),
         [_] if input => append_lines(writer, key, arguments.value("--resume")),
         _ if input => {
-            wrong("append: - stands alone, for the lines of standard input; the text \"-\" goes after a lone --")
+            wrong("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
         }
-        _ if arguments.has("--resume") => wrong("append: --resume goes with -, the lines of standard input"),
+        _ if arguments.has("--resume") => wrong("append: --resume works only with -"),
         // All strings for a key become one entry.
         _ if key.is_some() => make(writer, vec![change(key, texts)]),
         _ => make(writer, texts.iter().map(|text| change(key, &[text])).collect()),
@@ -67,13 +67,14 @@ fn append_lines(mut writer: Writer, key: Option<&str>, resume: Option<&str>) -> 
     // This reports a wrong key before it reads any input.
     change(key, &[""]).check().map_err(Failure::Usage)?;
     let resume = resume.map(|given| {
-        let wrong = || format!("--resume: expected what append - has said, like 17-9f3a01c2d4e5f607, got {given:?}");
+        let wrong =
+            || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {given:?}");
         Resume::read(given).ok_or_else(|| Failure::Usage(wrong()))
     });
     writer.resumable = Some(|way| report(format_args!("client: if this is cut off, go on with --resume {way}\n")));
     let done = resume.transpose()?.map_or(Ok(0), |way| writer.resume(way))?;
     if done > 0 {
-        report(format_args!("client: the first {done} lines are done\n"));
+        report(format_args!("client: skipping the first {done} lines, which are already appended\n"));
     }
     make_as_they_come(writer, &read_lines(io::stdin(), key, done)?, ProgressLine::new(true))
 }
@@ -131,9 +132,7 @@ fn make_as_they_come(
         }
     };
     if ended.is_ok() && count == 0 {
-        report(
-            "client: no new line came from standard input: nothing was appended (docker exec and docker run need -i for it)\n",
-        );
+        report("client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n");
     }
     progress.end(format_args!("{count} appended in {:.1} s", started.elapsed().as_secs_f64()));
     let Err(closed) = output else { return ended };
@@ -142,7 +141,7 @@ fn make_as_they_come(
         (Err(failure), _) => format!("; {}", failure.words()),
         (_, Ok(Err(why))) => format!("; {why}"),
         (_, Err(RecvTimeoutError::Disconnected)) => String::new(),
-        _ => "; what follows was not sent".to_string(),
+        _ => "; the remaining lines were not sent".to_string(),
     };
     let through = unprinted.iter().filter_map(|done| done.id).max();
     let through = through.map(|id| format!(", through {id}")).unwrap_or_default();
@@ -154,7 +153,7 @@ fn make_as_they_come(
 /// strings, on standard error. If the reader of the output is gone, the exit code is 0 if `all` strings were appended.
 pub fn cut_off(why: Failure, tally: &str, all: bool) -> Failure {
     let (code, why) = match &why {
-        Failure::OutputClosed => (u8::from(!all), "nobody reads the answers any more"),
+        Failure::OutputClosed => (u8::from(!all), "standard output was closed"),
         other => (1, other.words()),
     };
     report(format_args!("client: {why}\n{tally}\n"));
@@ -200,7 +199,9 @@ fn read_lines(
 
 /// One line of up to `most` bytes without its end; `None` at the end of the input.
 fn read_line(input: &mut impl BufRead, number: u64, most: usize) -> Result<Option<String>, String> {
-    let wrong = |what: String| format!("standard input, line {number}: {what}; it and what follows is not appended");
+    let wrong = |what: String| {
+        format!("standard input, line {number}: {what}; this line and the following ones were not appended")
+    };
     let mut line = Vec::new();
     let (mark, ends) = ("\u{feff}", 2);
     input
@@ -244,7 +245,7 @@ mod tests {
     fn a_line_that_cannot_be_a_string_ends_the_reading_and_is_named() {
         let wrong = lines(b"a\n\xff\nb\n");
         assert_eq!(wrong.len(), 2);
-        let why = "standard input, line 2: expected UTF-8; it and what follows is not appended";
+        let why = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
         assert_eq!(wrong[1], Err(why.to_string()));
         let long: &'static [u8] = Box::leak(vec![b'x'; MAX_TEXT_BYTES + 1].into_boxed_slice());
         assert!(matches!(&lines(long)[..], [Err(why)] if why.contains("expected at most 65536 bytes")));

@@ -43,9 +43,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
     wait_for_leader(options)?;
     if at_start && let Some(line) = log::find(options, TEXTS[0])? {
-        print_line(format_args!("The strings of the demonstration are in the log already, from {line} on."))?;
+        print_line(format_args!("The log already has the sample strings, starting at {line}."))?;
         let again = options.runner().client("demo");
-        return print_line(format_args!("Nothing is appended: {again} does it once more."));
+        return print_line(format_args!("Nothing was appended. To append them again: {again}"));
     }
     let mut writer = Writer::new(options, Whom::Leader);
     let mut done = Vec::new();
@@ -64,9 +64,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let tally = format!("appended: {} of the {} strings", done.len(), TEXTS.len());
         return Err(cut_off(why, &tally, done.len() == TEXTS.len()));
     }
-    print_line("The log as the leader has it:")?;
+    print_line("The leader's log:")?;
     log::run(options, &Arguments::default())?;
-    print_line("The demonstration is over.")
+    print_line("The demo is finished.")
 }
 
 fn wait_for_leader(options: &Options) -> Result<(), Failure> {

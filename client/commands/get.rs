@@ -30,10 +30,10 @@ Options:
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let [key] = &arguments.words[..] else {
         let given = arguments.words.len();
-        return Err(Failure::Usage(format!("get expects one KEY, got {given} words")));
+        return Err(Failure::Usage(format!("get expects one KEY, got {given} arguments")));
     };
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
-        return Err(Failure::Usage(format!("get: a KEY has 1 to {MAX_KEY_BYTES} bytes, this one {}", key.len())));
+        return Err(Failure::Usage(format!("get: KEY must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
     let mut pages = Pages::new(options, arguments)?;
     if key == LOG_KEY {
@@ -46,7 +46,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let list = list.ok_or_else(|| Failure::NotDone(format!("{key} changes faster than it can be read")))?;
     if let Answer::NoKey { .. } = list.end {
         return Err(Failure::NotDone(format!(
-            "there is no key {key}; {} lists those that are",
+            "no such key: {key}\nhelp: `{}` lists all keys",
             options.runner().client("keys")
         )));
     }

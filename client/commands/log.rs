@@ -52,7 +52,7 @@ pub fn print_from(
     loop {
         let page = pages.next(&Request::Log { from, local: pages.local })?;
         let Answer::End { next, commit } = page.end else {
-            return Err(Failure::NotDone("the node answered with something else than the log".to_string()));
+            return Err(Failure::NotDone("the node sent an unexpected answer".to_string()));
         };
         shown(&page)?;
         // Committed entries never change, so the next page may come from another node.
@@ -64,8 +64,8 @@ pub fn print_from(
             return Ok(());
         } else if commit < until {
             // A node that starts again learns its commit index from the next leader.
-            let why = "the node was started again while it was read, and does not know yet which further entries are committed";
-            return Err(Failure::NotDone(format!("{why}. Cure: ask again for the rest")));
+            let why = "the node restarted during the read, and does not yet know which later entries are committed";
+            return Err(Failure::NotDone(format!("{why}\nhelp: run the command again")));
         }
     }
 }

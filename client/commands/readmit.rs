@@ -38,7 +38,7 @@ const SETTLE: Duration = Duration::from_millis(500);
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let [given] = &arguments.words[..] else {
         let words = arguments.words.len();
-        return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {words} words")));
+        return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {words} arguments")));
     };
     let node = member(options, "readmit", given)?;
     let leader = ClusterConnection::new(options, Whom::Leader);
@@ -105,7 +105,7 @@ impl ReadmitRequest {
             false => Connected::NotTo(status.node),
         };
         if connected != Connected::Yes && self.connected != connected {
-            report(format_args!("-- {node} is not connected to {}, the leader: waiting for it\n", status.node));
+            report(format_args!("-- waiting for {node} to connect to the leader, {}\n", status.node));
         }
         self.connected = connected;
         thread::sleep(SETTLE);
@@ -117,12 +117,11 @@ impl ReadmitRequest {
         let node = self.node;
         Failure::NotDone(match self.connected {
             Connected::NotTo(leader) if self.leader.is_answering() => format!(
-                "{node} is not readmitted: it is not connected to {leader}, the leader, so the leader does not know its disk. \
-                 Cure: {}; and ask again",
+                "cannot readmit {node}: it is not connected to the leader, {leader}\nhelp: {}, then try again",
                 self.leader.options.runner().start(&[node])
             ),
-            _ if self.may_be_done => format!("{node} may be readmitted still; it does no harm to ask again: {why}"),
-            _ => format!("{node} is not readmitted: {why}"),
+            _ if self.may_be_done => format!("{node} may still be readmitted, and it is safe to try again: {why}"),
+            _ => format!("cannot readmit {node}: {why}"),
         })
     }
 }

@@ -151,12 +151,12 @@ fn a_claim_names_lines_of_the_page() {
         ("see client: put \"pets\" ok", true, r#" web put \"pets\" \"cat\": ok 2@1""#, "null"),
         ("see client: read \"cat\"", true, r#" web read \"pets\": \"cat\"""#, "null"),
         ("never 2: LEADER", true, "[]", "null"),
-        ("never 2: COMMIT \"cat\"", false, r#"COMMIT     2@1 put \"pets\" \"cat\"""#, r#""this line came: "#),
+        ("never 2: COMMIT \"cat\"", false, r#"COMMIT     2@1 put \"pets\" \"cat\"""#, r#""found a matching line: "#),
         (
             "see 2: LEADER COMMIT \"cat\"",
             false,
             "FOLLOWER  COMMIT",
-            r#""node_2 has printed no such line; the nearest is: "#,
+            r#""node_2 logged no matching line; closest line: "#,
         ),
     ] {
         let answer = VirtualNodes.play(&format!("{story}{claim}")).to_string();

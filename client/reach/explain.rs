@@ -4,11 +4,12 @@ use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::types::NodeId;
+use raft_lab::types::{NodeId, majority};
 
+use crate::terminal::container::Runner;
 use crate::terminal::options::{Audience, Options};
 
-const NOWHERE: &str = "it is at none of the addresses in --cluster";
+const NOWHERE: &str = "not found at any address of --cluster";
 
 /// What the client waits for, and which nodes are stopped.
 pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
@@ -30,14 +31,42 @@ pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
 
 /// The nodes at whose addresses nothing runs. If the user's list is not in the order of the nodes, their addresses.
 fn stopped<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String> {
-    let listed = || cluster.members().zip(&route.endpoints().all);
-    let in_order = listed().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
-    let is_stopped = |endpoint: &Endpoint<C>| {
-        let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
-        !is_up && endpoint.problem.as_ref().is_some_and(|problem| matches!(problem.why, Why::NoSuchName | Why::Refused))
-    };
-    let stopped = listed().filter(|(_, endpoint)| is_stopped(endpoint));
+    let in_order = is_in_order(route, cluster);
+    let stopped = cluster.members().zip(&route.endpoints().all).filter(|(_, endpoint)| is_stopped(route, endpoint));
     stopped.map(|((node, address), _)| if in_order { node.to_string() } else { address.to_string() }).collect()
+}
+
+/// The same as node ids. `None`: the list is not in the order of the nodes, so their ids are unknown.
+fn stopped_ids<C>(route: &Route<C>, cluster: &Cluster) -> Option<Vec<NodeId>> {
+    let stopped = cluster.members().zip(&route.endpoints().all).filter(|(_, endpoint)| is_stopped(route, endpoint));
+    is_in_order(route, cluster).then(|| stopped.map(|((node, _), _)| node).collect())
+}
+
+fn is_in_order<C>(route: &Route<C>, cluster: &Cluster) -> bool {
+    let mut listed = cluster.members().zip(&route.endpoints().all);
+    listed.all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node))
+}
+
+fn is_stopped<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> bool {
+    let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
+    !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
+}
+
+/// The `help:` line for a cluster without a leader. It suggests starting nodes if too many are known to be stopped.
+pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
+    let (runner, size) = (options.runner(), options.cluster.size() as usize);
+    let general = "help: a majority of the nodes must be running and connected";
+    let lacking = majority(size).saturating_sub(size - stopped.len());
+    let start = runner.start(&stopped[..lacking]);
+    let names: Vec<String> = stopped.iter().map(NodeId::to_string).collect();
+    match (lacking, runner) {
+        _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
+        (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client("heal")),
+        (_, Runner::Compose) if stopped.len() == size => "help: no node is running. Run `docker compose up -d`".into(),
+        _ if stopped.len() == size => format!("help: no node is running. Run `client cluster`, or {start}"),
+        (1, _) => format!("help: no majority. Start {}: {start}", names.join(" or ")),
+        _ => format!("help: no majority. Start {lacking} of {}: {start}", names.join(", ")),
+    }
 }
 
 /// The error if the connected node has refused a request, and every other node would do the same.
@@ -45,39 +74,38 @@ pub fn refused<C>(route: &Route<C>, why: &str) -> String {
     format!("{} {why}", name(route.status().map(|status| status.node), route.address().unwrap_or_default()))
 }
 
-/// The error after the time-out: what has happened at each address, and the cure.
+/// The error after the time-out: what has happened at each address, and the fix.
 pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
     if let (Whom::One(node), false) = (route.whom, route.retries) {
         return why_down(route, node, options);
     }
     let (line, end) = match options.audience {
         Audience::Terminal => ("\n  ", "\n"),
-        Audience::Http => ("; ", ". "),
+        Audience::Http => ("; ", "; "),
     };
     let start = |node| options.runner().start(&[node]);
-    let (outcome, cure) = match route.whom {
-        Whom::Leader if is_unconfirmed(route) => ("the leader gave no answer".to_string(), options.cure()),
-        Whom::Leader => ("no leader was found".to_string(), options.cure()),
-        Whom::Anybody => {
-            ("no node gave an answer".to_string(), format!("Cure: start one, as with {}", start(NodeId(1))))
-        }
-        Whom::One(node) => (format!("{node} gave no answer"), format!("Cure: {}", start(node))),
+    let no_majority = || majority_help(options, &stopped_ids(route, &options.cluster).unwrap_or_default());
+    let (outcome, help) = match route.whom {
+        Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
+        Whom::Leader => ("no leader was found".to_string(), no_majority()),
+        Whom::Anybody => ("no node answered".to_string(), format!("help: to start one, {}", start(NodeId(1)))),
+        Whom::One(node) => (format!("{node} did not answer"), format!("help: to start it, {}", start(node))),
         Whom::OneAsLeader(node) => (
-            format!("{node} could not do it"),
-            "No other node was asked. Cure: it must run, lead, and reach a majority".to_string(),
+            format!("the request to {node} failed"),
+            "help: with --node, that node must be the leader and reach a majority; no other node was tried".to_string(),
         ),
     };
     let problems: Vec<_> = relevant(route).into_iter().map(|endpoint| (endpoint, problem(route, endpoint))).collect();
-    let slow = route.slow_disk().map(|node| {
-        format!("Cure: the disk of {node} is slow: allow more time with --timeout, or move its data to a faster disk")
-    });
-    let crowded = problems.iter().find_map(|(_, problem)| problem.why.cure());
-    let cure = crowded.or(slow.as_deref()).unwrap_or(&cure);
+    let slow = route
+        .slow_disk()
+        .map(|node| format!("help: the disk of {node} is slow. Increase --timeout, or move its data to a faster disk"));
+    let crowded = problems.iter().find_map(|(_, problem)| problem.why.help());
+    let help = crowded.or(slow.as_deref()).unwrap_or(&help);
     let tried: String = match problems.is_empty() {
         true => format!("{line}{NOWHERE}"),
         false => problems.iter().map(|(at, why)| format!("{line}{}: {why}", name(at.node, &at.address))).collect(),
     };
-    format!("{outcome} within {} s{tried}{end}{cure}", options.timeout.as_secs_f64())
+    format!("{outcome} within {} s{tried}{end}{help}", options.timeout.as_secs_f64())
 }
 
 /// Why the only node that may answer did not.
@@ -113,10 +141,14 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
         _ => NoAnswer::from(Why::Silent),
     };
     let Some(slow_disk) = route.slow_disk() else { return problem };
-    let words = if problem.why == Why::Unconfirmed { "leads, but has not confirmed it" } else { &problem.words };
+    let words = if problem.why == Why::Unconfirmed {
+        "is the leader, but has not confirmed the request"
+    } else {
+        &problem.words
+    };
     let words = match endpoint.longest_sync.as_secs_f64() {
         sync if route.is_slow(endpoint) => format!("{words}; slow disk: a sync took at least {sync:.1} s"),
-        _ if problem.why == Why::Unconfirmed => format!("{words}; it may wait for the disk of {slow_disk}"),
+        _ if problem.why == Why::Unconfirmed => format!("{words}; it may be waiting for the disk of {slow_disk}"),
         _ => words.to_string(),
     };
     NoAnswer { words, ..problem }
@@ -126,4 +158,28 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| problem(route, endpoint).why == Why::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::terminal::options::DEFAULT_TIMEOUT;
+
+    #[test]
+    fn the_help_names_as_many_nodes_as_a_majority_lacks() {
+        let help = |size, stopped: &[u64]| {
+            let cluster = Cluster::of_size(size).unwrap();
+            let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
+            majority_help(&options, &stopped.iter().copied().map(NodeId).collect::<Vec<_>>())
+        };
+        assert_eq!(help(3, &[2, 3]), "help: no majority. Start node_2 or node_3: run `docker container start node_2`");
+        assert!(
+            help(5, &[1, 2, 4, 5])
+                .ends_with("2 of node_1, node_2, node_4, node_5: run `docker container start node_1 node_2`")
+        );
+        assert_eq!(help(3, &[1, 2, 3]), "help: no node is running. Run `docker compose up -d`");
+        for stopped in [&[][..], &[3]] {
+            assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
+        }
+    }
 }

@@ -32,7 +32,7 @@ pub fn members(options: &Options, command: &str, words: &[String]) -> Result<Vec
     let parts: Vec<Vec<NodeId>> = words.iter().map(read).collect::<Result<_, _>>()?;
     let mut known = BTreeSet::new();
     match parts.iter().flatten().find(|node| !known.insert(**node)) {
-        Some(node) => Err(Failure::Usage(format!("{command}: {node} is named twice"))),
+        Some(node) => Err(Failure::Usage(format!("{command}: {node} is given twice"))),
         None => Ok(parts),
     }
 }
@@ -44,7 +44,7 @@ pub fn read_parts(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>
     let rest: Vec<NodeId> = options.cluster.members().map(|(node, _)| node).filter(|node| !named(node)).collect();
     parts.extend(Some(rest).filter(|rest| !rest.is_empty()));
     if words.is_empty() || parts.len() < 2 {
-        let wanted = "partition expects at least two parts, like 1,2 3,4,5; the nodes not named are one more part";
+        let wanted = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
         return Err(Failure::Usage(wanted.to_string()));
     }
     Ok(parts)
@@ -72,7 +72,7 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
         let options = options.clone();
         (node, start_thread("fault", move || send(&options, node, faults)))
     });
-    let panicked = |_| Err("bug: the thread that asked it has panicked".into());
+    let panicked = |_| Err("bug: the request thread panicked".into());
     let done = |thread: Result<JoinHandle<_>, Failure>| {
         thread.map_err(|why| NoAnswer::from(why.words()))?.join().unwrap_or_else(panicked)
     };
@@ -87,7 +87,7 @@ fn send(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAns
     faults.into_iter().try_for_each(|fault| match connection.ask(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),
         Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
-        _ => Err("it answered something else".into()),
+        _ => Err("unexpected answer".into()),
     })
 }
 
@@ -139,12 +139,12 @@ mod tests {
         assert_eq!(parts(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
         assert_eq!(parts(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
         for (words, why) in [
-            (&["1,2", "2"][..], "node_2 is named twice"),
-            (&["1,1"], "node_1 is named twice"),
+            (&["1,2", "2"][..], "node_2 is given twice"),
+            (&["1,1"], "node_1 is given twice"),
             (&["6"], "a number from 1 to 5, got \"6\""),
             (&["1,"], "a number from 1 to 5, got \"\""),
-            (&[], "at least two parts"),
-            (&["1,2,3,4,5"], "at least two parts"),
+            (&[], "at least two groups"),
+            (&["1,2,3,4,5"], "at least two groups"),
         ] {
             assert!(parts(words).is_err_and(|error| error.contains(why)), "{words:?}: {:?}", parts(words));
         }

@@ -37,13 +37,13 @@ impl TempFolder {
         // On Windows Ctrl-C ends the keeper too, and the folder stays.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let mut keeper = command.spawn().map_err(|error| not_started("the keeper of a folder", &error))?;
+        let mut keeper = command.spawn().map_err(|error| not_started("the cleanup process", &error))?;
         let mut said = String::new();
         let read = keeper.stdout.take().map(|output| BufReader::new(output).read_line(&mut said));
         let folder = TempFolder { path: PathBuf::from(said.trim_end_matches('\n')), keeper };
         match read {
             Some(Ok(_)) if folder.path.is_dir() => Ok(folder),
-            _ => Err(Failure::NotDone(format!("there is no temporary folder: {}", said.trim_end()))),
+            _ => Err(Failure::NotDone(format!("cannot create a temporary directory: {}", said.trim_end()))),
         }
     }
 

@@ -14,7 +14,7 @@ pub fn read(names: &[String]) -> Result<Logs, Failure> {
     let mut reader = LogReader::new();
     for (number, name) in names.iter().enumerate() {
         if names[..number].contains(name) {
-            return Err(Failure::Usage(format!("{name} is named twice")));
+            return Err(Failure::Usage(format!("{name} is given twice")));
         }
         let read = if name == "-" {
             reader.read("(stdin)", io::stdin().lock())
@@ -22,7 +22,7 @@ pub fn read(names: &[String]) -> Result<Logs, Failure> {
             let cannot = |error| Failure::Usage(format!("cannot read {name}: {}", container::why(&error)));
             let file = File::open(name).map_err(cannot)?;
             if file.metadata().map_err(cannot)?.is_dir() {
-                return Err(Failure::Usage(format!("{name} is a directory: name the files in it")));
+                return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
             }
             reader.read(name, BufReader::new(file))
         };
@@ -35,27 +35,29 @@ fn refused(why: Unreadable) -> Failure {
     Failure::Usage(match why {
         Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
         Unreadable::NoLog(name, what) => format!("{name} is {what}"),
-        Unreadable::TooLong => format!("more than {MAX_LINES} lines: give a part of them"),
+        Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
     })
 }
 
-/// Why there is nothing to judge, and the cure.
+/// Why there is nothing to judge, and the fix.
 pub fn nothing(logs: &Logs) -> String {
     let save = "docker compose logs --no-color > run.log";
     let what = match (logs.run_on, logs.holes.first()) {
         (Some(place), _) => {
-            format!("{} has lost its line ends, and no mark shows where a line ends", logs.place(place))
+            format!("{} has no newlines, and no marks that show where the lines end", logs.place(place))
         }
-        (None, Some(hole)) => format!("no line is as a node prints it, the first at {}", logs.place(hole.place())),
+        (None, Some(hole)) => {
+            format!("no line has the format of a log line; the first is at {}", logs.place(hole.place()))
+        }
         (None, None) => {
             return format!(
-                "{} holds no line of a node: give what the nodes print, saved with {save}. docker compose down deletes \
-                 these lines, and so does up with a changed setting",
+                "{} contains no log lines; save them with `{save}` before `docker compose down` or a change of \
+                 settings deletes them",
                 logs.files.join(", ")
             );
         }
     };
-    format!("{what}: give what the nodes print, saved with {save}")
+    format!("{what}; save the log output with `{save}`")
 }
 
 /// `2 runs, the second from run.log:153`; `None`: there is only one run.

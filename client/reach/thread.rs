@@ -19,11 +19,11 @@ pub fn start_thread<T: Send + 'static>(
 
 /// The error if the system does not start a thread or a process.
 pub fn not_started(what: &str, error: &io::Error) -> Failure {
-    let cure = match error.kind() {
+    let help = match error.kind() {
         io::ErrorKind::WouldBlock => {
-            ". Cure: allow more processes and threads (docker run --pids-limit, ulimit -u), or end some"
+            "; help: raise the limit of processes and threads (docker run --pids-limit, ulimit -u)"
         }
         _ => "",
     };
-    Failure::NotDone(format!("cannot start {what}: {error}{cure}"))
+    Failure::NotDone(format!("cannot start {what}: {error}{help}"))
 }

@@ -90,8 +90,8 @@ impl Writer {
             expired => {
                 let text = if let Answer::Error { text, .. } = expired { text } else { expired.to_string() };
                 Err(Failure::NotDone(format!(
-                    "--resume {from}: the cluster has forgotten this session ({text}); nothing was appended. Cure: look \
-                     with {}, or get, for the last line that is there, and append the rest",
+                    "--resume {from}: the session has expired ({text}); nothing was appended\nhelp: find the last \
+                     appended line with `{}` or `get`, and append the rest",
                     self.leader.options.runner().client("log")
                 )))
             }
@@ -164,13 +164,13 @@ impl Writer {
                 let why = format!("not done: {}: {text}", in_short(&change));
                 return Err(Failure::Refused(match self.changes.taken() {
                     0 => why,
-                    more => format!("{why}; {more} after it may still be committed"),
+                    more => format!("{why}; {more} later ones may still be committed"),
                 }));
             }
             Outcome::SessionExpired(change, text) => {
                 return Err(self.not_confirmed(&format!(
-                    "it was sent before, and the cluster has forgotten this session since ({text}). Cure: check with {} \
-                     whether it is there before you send it again",
+                    "it was sent earlier, but the session has since expired ({text}); help: check with `{}` whether \
+                     it was applied before you send it again",
                     look(&change, self.leader.options.runner())
                 )));
             }
@@ -187,8 +187,8 @@ impl Writer {
         };
         let taken = if self.may_still_come() { self.changes.taken() } else { 0 };
         let chance = match (taken, self.waiting()) {
-            (0, 1) => "no node took it, so it is not in the log".to_string(),
-            (0, _) => "no node took them, so they are not in the log".to_string(),
+            (0, 1) => "no node accepted it, so it is not in the log".to_string(),
+            (0, _) => "no node accepted them, so they are not in the log".to_string(),
             (1, 1) => "it may still be committed".to_string(),
             (taken, all) => format!("{taken} of {all} may still be committed"),
         };

@@ -49,13 +49,13 @@ fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(Node
         let listener = TcpListener::bind(place).map_err(|error| {
             let why = match error.kind() {
                 io::ErrorKind::AddrNotAvailable => {
-                    return Failure::Usage(format!("--bind: this machine does not have the address {address}"));
+                    return Failure::Usage(format!("--bind: {address} is not an address of this machine"));
                 }
-                io::ErrorKind::AddrInUse => "another program listens there".to_string(),
+                io::ErrorKind::AddrInUse => "address already in use".to_string(),
                 _ => error.to_string(),
             };
             Failure::NotDone(format!(
-                "cannot listen on {place} for {node}: {why}. Cure: another first port than --http-base {base}"
+                "cannot listen on {place} for {node}: {why}; help: choose other ports with --http-base (now {base})"
             ))
         });
         Ok((*node, listener?))

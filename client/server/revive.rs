@@ -28,9 +28,10 @@ impl Revive {
     pub fn start(&self, node: NodeId) -> Result<String, String> {
         match self {
             Revive::Here(start) => start(node),
-            Revive::Docker => Err(format!("this program cannot start containers. Cure: docker container start {node}")),
+            Revive::Docker => Err(format!("this server cannot start containers; help: docker container start {node}")),
             Revive::ByHand => Err(format!(
-                "this program did not start the nodes. Cure: start {} in the terminal of client cluster, or start the program node",
+                "this server did not start the nodes; help: type `start {}` in the terminal of `client cluster`, or \
+                 restart your `node` process",
                 node.0
             )),
         }

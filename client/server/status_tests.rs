@@ -78,11 +78,14 @@ fn sentences_say_why_the_value_is_what_it_is_now() {
     }
     let alone = status(ALONE);
     for (name, part) in [
-        ("state", "before it raises the term from 8"),
-        ("leader", "it has heard none since it started; with 1 of 3 nodes connected none can be elected"),
+        ("state", "before it leaves term 8"),
+        (
+            "leader",
+            "it has not heard from one since it started; only 1 of 3 nodes are connected, so none can be elected",
+        ),
         ("has_quorum", "false: node_1 and its connected partners are 1 of 3 nodes, and a majority needs 2"),
         ("log_len", "all entries from 1 to 7 are in the log, none is in a snapshot yet; 1 at its end"),
-        ("commit_idx", "a leader has said that entries up to 6 are on a majority; the 1 after it up to 7@8"),
+        ("commit_idx", "a leader has said that entries up to 6 are on a majority; the next 1, up to 7@8"),
         ("last_applied", "1 behind commit_idx"),
         ("next_node_idx_count", "node_1 is a pre-candidate"),
         ("match_idx_count", "node_1 is a pre-candidate"),

@@ -39,9 +39,9 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
     if goals(&played) == 0 {
         let is_level = LEVELS.iter().any(|(_, level)| words.starts_with('#') && title(level) == title(words));
         return Err(match title(words) {
-            level if is_level => format!("the link is cut off: the level {} has a goal", shorten(level)),
-            other if words.starts_with('#') => format!("no level, but another story: {}", shorten(other)),
-            _ => "no level, but a story without a goal".to_string(),
+            level if is_level => format!("the link is incomplete: the goal of the level {} is missing", shorten(level)),
+            other if words.starts_with('#') => format!("not a level, but the story {}", shorten(other)),
+            _ => "not a level: the story has no goal".to_string(),
         });
     }
     let levels = || LEVELS.iter().map(|(name, text)| (*name, title(text), commands(text)));
@@ -104,9 +104,9 @@ mod tests {
     fn what_is_no_level_is_named() {
         let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("it is a level").1;
         for (story, why) in [
-            ("lab 3\ntimer 1".to_string(), "a story without a goal"),
-            ("# Figure 8: x\nlab 3".to_string(), "another story: \"Figure 8\""),
-            ("# Twins: x\nlab 3".to_string(), "the link is cut off"),
+            ("lab 3\ntimer 1".to_string(), "the story has no goal"),
+            ("# Figure 8: x\nlab 3".to_string(), "not a level, but the story \"Figure 8\""),
+            ("# Twins: x\nlab 3".to_string(), "the link is incomplete"),
             (twins.replace("bug=1", "bug=2"), "not the level twins: it has \"lab 3 pre-vote=off bug=2\" instead of"),
             (twins.replace("goal", "timer 1\ngoal"), "not the level twins: it has \"timer 1\" instead of \"goal 6 see"),
             (

@@ -186,7 +186,9 @@ impl Exchange {
         Some(match self.from {
             _ if self.returned_nothing() => format!("{method}() of {to} returns nothing: it must return True or False"),
             // Python's server answers so if the node has not registered the method.
-            Who::Node(from) if why.contains("is not supported") => format!("{from} calls {method}(), which {to} lacks"),
+            Who::Node(from) if why.contains("is not supported") => {
+                format!("{from} calls {method}(), which {to} does not have")
+            }
             _ => format!("{method}() of {to} raises an exception"),
         })
     }
@@ -255,9 +257,7 @@ impl Exchange {
     pub fn answer_text(&self) -> String {
         let words = match &self.answer {
             Some(MethodResponse::Value(value)) => value.to_string(),
-            Some(MethodResponse::Fault(_)) if self.returned_nothing() => {
-                "nothing, which its server cannot send".to_string()
-            }
+            Some(MethodResponse::Fault(_)) if self.returned_nothing() => "None, which XML-RPC cannot send".to_string(),
             // Python's server writes `<class 'ValueError'>:why`.
             Some(MethodResponse::Fault(why)) => {
                 let why = why.lines().last().unwrap_or_default();

@@ -44,7 +44,7 @@ impl Network {
     pub fn open() -> Result<Arc<Network>, Failure> {
         let listen = || {
             let opened = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|on| Ok((on.local_addr()?, on)));
-            opened.map_err(|error| Failure::NotDone(format!("no port of 127.0.0.1 can be opened: {error}")))
+            opened.map_err(|error| Failure::NotDone(format!("cannot open a port on 127.0.0.1: {error}")))
         };
         let (directory, questions) = listen()?;
         let (relay, calls) = listen()?;
@@ -161,7 +161,7 @@ impl Network {
         let real =
             port.trim_end_matches("/udp").parse().ok().filter(|port| history.ports.values().any(|real| real == port));
         let Some(there) = history.ports.get(&(other, port.to_string())).copied().or(real) else {
-            history.other_port.get_or_insert(format!("{own} calls port {port}; the lab's is {PORT}"));
+            history.other_port.get_or_insert(format!("{own} calls port {port}; the lab requires {PORT}"));
             return "refused".to_string();
         };
         if own != other {

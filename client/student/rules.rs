@@ -22,22 +22,22 @@ const SILENCE: f64 = 25.0;
 const ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   Look at what request_vote() remembers: the candidate, or the term in which it voted?";
 const KEEPS_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
-  A heartbeat has come between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
-const OWN_VOTE: &str = "A candidate votes for itself: that is its one vote of this term.
+  A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
+const OWN_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
   Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
-pub const MAJORITY: &str = "A candidate leads with a majority of the three votes: two, its own included.
-  Which answers of request_vote() does the candidate count, and with what does it compare their number?";
-const HONEST: &str = "The client hears True only when the entry is committed: when a majority has taken it.
+pub const MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
+  Which answers of request_vote() does the candidate count, and what does it compare the count with?";
+const HONEST: &str = "The client gets True only when the entry is committed: when a majority has accepted it.
   Does leader_receive_log() look at what the followers answered?";
-const NO_FOLLOWER: &str = "The client hears True only when the entry is committed: when two of the three nodes have it.
+const NO_FOLLOWER: &str = "The client gets True only when the entry is committed: when two of the three nodes have it.
   The leader reaches no follower. Does it count a failed call as a yes, or compare with the nodes that answer?";
-pub const STARTS: &str = "Each node serves is_leader() by XML-RPC, at port 1234 of every address (0.0.0.0).
+pub const STARTS: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   What does python3 FILE 1 print, in a terminal?";
 pub const ANSWERS: &str = "Each of the lab's four methods returns an answer.
-  Which way through the method ends with an exception, or without a return? Is it called as it is written?";
-const GOES_ON: &str = "Who hears no heartbeat for 6 to 10 s stands for election.
-  Has a thread ended with an exception, or does it wait for something that never comes?";
-pub const REACHES: &str = "The leader sends each string to all followers that run. Then the client hears True.
+  Which path through the method ends with an exception, or without a return? Does the call match its signature?";
+const GOES_ON: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
+  Has a thread died from an exception, or does it wait for something that never comes?";
+pub const REACHES: &str = "The leader sends each string to all running followers. Then the client gets True.
   Which heartbeat carries the pending entry, and to whom?";
 
 pub const ONLY_PYTHON: &str = "the lab forbids modules that are not part of Python";
@@ -136,8 +136,8 @@ impl History {
             if let Some(earlier) = own.clone().find(|call| call.at < second.at)
                 && own.clone().all(has_voted)
             {
-                let proof = [(earlier, "it stands, so it has voted for itself"), (*second, "this must be False")];
-                let what = format!("{node} stands in term {term}, and votes for another in it");
+                let proof = [(earlier, "as a candidate, it has voted for itself"), (*second, "this must be False")];
+                let what = format!("{node} is a candidate in term {term}, but votes for another node");
                 return BrokenRule::new(node, OWN_VOTE, what, proof);
             }
         }
@@ -183,7 +183,7 @@ impl History {
         let is_seen = self.unseen.is_none() && self.other_port.is_none();
         let is_calm = self.disturbed < since && self.sought.last().is_none_or(|at| *at < since);
         let is_silent = run > 1 && is_seen && is_calm && self.between(since..).next().is_none();
-        let what = format!("{run} nodes run, and none has called another one for {SILENCE} s");
+        let what = format!("{run} nodes are running, but none has called another for {SILENCE} s");
         is_silent.then(|| BrokenRule { rule: GOES_ON, what, proof: Vec::new() })
     }
 
@@ -212,17 +212,17 @@ impl History {
             |(node, state): (&NodeId, &NodeState)| *node == client.to || matches!(state, NodeState::Stopped);
         let (rule, why) = match carry.is_empty() {
             true if self.nodes.iter().all(is_stopped) => (NO_FOLLOWER, "both followers are stopped"),
-            true => (REACHES, "no follower took the string"),
-            false => (HONEST, "no follower took the string"),
+            true => (REACHES, "no follower accepted the string"),
+            false => (HONEST, "no follower accepted the string"),
         };
         let proof = carry.into_iter().take(4).map(|call| (call, "")).chain([(client, "this must not be True")]);
-        BrokenRule::new(client.to, rule, format!("the client hears True, though {why}"), proof)
+        BrokenRule::new(client.to, rule, format!("the client gets True, although {why}"), proof)
     }
 
     /// The node listens at localhost alone, so other containers could not call it.
     pub fn hidden(&self, node: NodeId) -> Option<BrokenRule> {
         let is_hidden = matches!(self.nodes.get(&node), Some(NodeState::ServesLocalhost));
-        let what = format!("{node} serves localhost alone: in the lab no other container reaches it");
+        let what = format!("{node} listens only on localhost, so other containers cannot reach it");
         is_hidden.then(|| BrokenRule { rule: STARTS, what, proof: Vec::new() })
     }
 
@@ -291,18 +291,22 @@ impl History {
             return None;
         }
         let proof = [(client, "committed, says the leader"), (first, "without it"), (second, "without it")];
-        BrokenRule::new(node, REACHES, format!("the client hears True for \"{text}\", and {node} never gets it"), proof)
+        BrokenRule::new(
+            node,
+            REACHES,
+            format!("the client gets True for \"{text}\", but {node} never receives it"),
+            proof,
+        )
     }
 
     /// Warnings for the page: why the nodes may not work, or cannot be judged.
     pub fn remark(&self) -> String {
         let has_ended = |(node, at): &(&NodeId, &f64)| self.started.get(node).is_some_and(|started| started < at);
         let ended = self.thread_ended.iter().find(has_ended);
-        let ended = ended.map(|(node, _)| format!("a thread of {node} has ended with an exception"));
+        let ended = ended.map(|(node, _)| format!("a thread of {node} died from an exception"));
         let custom = self.between(0.0..).find(|call| call.is_custom() && call.ended.is_some());
-        let custom =
-            custom.map(|call| format!("its nodes have calls of their own, like {call} ({})", call.of_the_lab()));
-        let unseen = self.unseen.clone().or(custom).map(|why| format!("{why}: not all of it can be judged"));
+        let custom = custom.map(|call| format!("its nodes use their own calls, like {call} ({})", call.of_the_lab()));
+        let unseen = self.unseen.clone().or(custom).map(|why| format!("{why}: some checks are not possible"));
         ended.into_iter().chain(unseen).chain(self.forbidden_imports()).collect::<Vec<_>>().join("; ")
     }
 

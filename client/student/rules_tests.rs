@@ -67,12 +67,12 @@ fn what_contradicts_the_lab_is_found() {
         ("7 1>2 request_vote 1 1 = True\n7.1 3>2 request_vote 1 3 = True", "node_2 votes twice in term 1"),
         ("8 1>2 heartbeat 1 '' = Fault", "heartbeat() of node_2 raises an exception"),
         ("8 client>3 is_leader = Fault", "is_leader() of node_3 raises an exception"),
-        (&format!("{LEADS}32 client>1 is_leader = True"), "3 nodes run, and none has called another one for 25 s"),
+        (&format!("{LEADS}32 client>1 is_leader = True"), "3 nodes are running, but none has called another for 25 s"),
         // Python takes each number but 0 for a yes.
         ("7 exam>1 request_vote 5 2 = 5\n8 exam>1 request_vote 5 3 = 5", "node_1 votes twice in term 5"),
         (
             "7 1>1 request_vote 1 1 = True\n7 1>2 request_vote 1 1 = False\n8 3>1 request_vote 1 3 = True",
-            "node_1 stands in term 1, and votes for another in it",
+            "node_1 is a candidate in term 1, but votes for another node",
         ),
         // node_1 asks node_2 twice. Its parameters are swapped: the candidate comes first, then the term.
         (
@@ -82,7 +82,7 @@ fn what_contradicts_the_lab_is_found() {
         ),
         (
             "7 1>2 request_vote 1 1 = False\n7.1 3>1 request_vote 1 3 = True",
-            "node_1 stands in term 1, and votes for another in it",
+            "node_1 is a candidate in term 1, but votes for another node",
         ),
         (
             "7 1>2 request_vote 1 1 = False\n7 1>3 request_vote 1 1 = False\n8 1>2 heartbeat '' = True",
@@ -90,14 +90,14 @@ fn what_contradicts_the_lab_is_found() {
         ),
         (
             &format!("{LEADS}14 client>1 leader_receive_log 'SET_5' = True"),
-            "the client hears True, though no follower took the string",
+            "the client gets True, although no follower accepted the string",
         ),
         (
             &format!(
                 "{LEADS}14 client>1 leader_receive_log 'SET_5' = True\n14 1>2 heartbeat 'SET_5' = True
                 16 1>2 heartbeat '' = True\n16 1>3 heartbeat '' = True\n18 1>3 heartbeat '' = True"
             ),
-            "the client hears True for \"SET 5\", and node_3 never gets it",
+            "the client gets True for \"SET 5\", but node_3 never receives it",
         ),
     ] {
         assert_eq!(judged(story), [what], "{story}");

@@ -11,9 +11,9 @@ use raft_lab::types::NodeId;
 use super::shell::this_program;
 
 /// How to mount the user's files, for any command.
-const MOUNT: &str = "This mounts your folder: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
+const MOUNT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
 /// On Linux a mounted file keeps its owner.
-const USER: &str = "On Linux the container must run as your user: type -u \"$(id -u)\" after run --rm";
+const USER: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 
 /// Does this program run in one of our images? `Dockerfile` and `client/exam/Dockerfile` set the variable.
 pub fn is_here() -> bool {
@@ -42,13 +42,16 @@ impl Runner {
         self.command("start", nodes)
     }
 
-    /// What to type to `start` or `stop` these nodes.
+    /// An instruction to `start` or `stop` these nodes, as part of a sentence.
     pub fn command(self, verb: &str, nodes: &[NodeId]) -> String {
-        let each = |word: &str| nodes.iter().map(|node| format!("{word}{}", node.0)).collect::<Vec<_>>();
         match self {
-            Runner::Compose => format!("docker container {verb} {}", each("node_").join(" ")),
+            Runner::Compose => {
+                let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+                format!("run `docker container {verb} {}`", names.join(" "))
+            }
             Runner::ClientCluster => {
-                format!("{} in the terminal of client cluster", each(&format!("{verb} ")).join(", "))
+                let commands: Vec<String> = nodes.iter().map(|node| format!("`{verb} {}`", node.0)).collect();
+                format!("type {} in the terminal of `client cluster`", commands.join(" and "))
             }
         }
     }
@@ -71,7 +74,7 @@ pub fn why(error: &io::Error) -> String {
 pub fn why_with(error: &io::Error, mount: &str) -> String {
     match error.kind() {
         ErrorKind::NotFound if is_here() => {
-            format!("{error}. This is a container, which sees only what is mounted. {mount}")
+            format!("{error}. This is a container, so it sees only mounted files. {mount}")
         }
         ErrorKind::PermissionDenied if is_here() => format!("{error}. {USER}"),
         _ => error.to_string(),
@@ -83,17 +86,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cure_is_what_the_user_can_type() {
-        let cures = |list: &str| {
+    fn a_fix_is_what_the_user_can_type() {
+        let hints = |list: &str| {
             let runner = Runner::of(&Cluster::parse(list).unwrap_or_else(|why| panic!("{why}")));
             (runner.start(&[NodeId(1), NodeId(3)]), runner.client("heal"))
         };
-        let (start, heal) = cures("node_1:1234,node_2:1234,node_3:1234");
-        assert_eq!([&*start, &heal], ["docker container start node_1 node_3", "docker exec lab client heal"]);
-        let (start, heal) = cures("127.0.0.1:26001,127.0.0.1:26002,127.0.0.1:26003");
+        let (start, heal) = hints("node_1:1234,node_2:1234,node_3:1234");
+        assert_eq!([&*start, &heal], ["run `docker container start node_1 node_3`", "docker exec lab client heal"]);
+        let (start, heal) = hints("127.0.0.1:26001,127.0.0.1:26002,127.0.0.1:26003");
         assert_eq!(
             [&*start, &heal],
-            ["start 1, start 3 in the terminal of client cluster", &format!("{} heal", this_program())]
+            ["type `start 1` and `start 3` in the terminal of `client cluster`", &format!("{} heal", this_program())]
         );
     }
 }

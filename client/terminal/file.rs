@@ -79,7 +79,7 @@ impl OutputFile {
     fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
         let OutputFile { flag, name: kind, begins } = self;
         let spared = |why: String| {
-            Failure::Usage(format!("{flag}: {name} {why}, so it stays as it is: put another name right after {flag}"))
+            Failure::Usage(format!("{flag}: {name} {why}, so it was not overwritten; choose another name"))
         };
         let found = fs::metadata(path);
         let mut head = Vec::new();
@@ -88,17 +88,17 @@ impl OutputFile {
             Ok(found) if !found.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
             Ok(_) => {
                 let read = File::open(path).and_then(|file| file.take(HEAD).read_to_end(&mut head));
-                read.map_err(|error| spared(format!("is there, and cannot be read ({error})")))?;
+                read.map_err(|error| spared(format!("exists and cannot be read ({error})")))?;
             }
             Err(_) => {}
         }
         if !head.is_empty() && !begins(&String::from_utf8_lossy(&head)) {
-            return Err(spared(format!("is there, and does not begin like {kind}")));
+            return Err(spared(format!("exists and is not {kind}")));
         }
         let cannot = |error| cannot_write(flag, name, &error);
         let file = OpenOptions::new().append(true).create(true).open(path).map_err(cannot)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(spared("is being written by another run".to_string()));
+            return Err(spared("is being written by another process".to_string()));
         }
         let path = fs::canonicalize(path).map_err(cannot)?;
         Ok(match head.is_empty() {

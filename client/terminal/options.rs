@@ -157,7 +157,7 @@ impl Arguments {
     pub fn no_words(&self, command: &str) -> Result<(), Failure> {
         match self.words.first() {
             None => Ok(()),
-            Some(word) => Err(Failure::Usage(format!("{command} takes no words, got {word:?}"))),
+            Some(word) => Err(Failure::Usage(format!("unexpected argument {word:?}; {command} takes none"))),
         }
     }
 }
@@ -168,19 +168,6 @@ pub fn whole_number(name: &str, given: &str, low: u64, high: u64) -> Result<u64,
 }
 
 impl Options {
-    /// The cure when the nodes do not answer or have no leader.
-    pub fn cure(&self) -> String {
-        let cure = "Cure: more than half of the nodes must run and reach each other";
-        let heal = self.runner().client("heal");
-        match self.runner() {
-            _ if self.audience == Audience::Http => format!("{cure}: look at GET /admin/cluster"),
-            Runner::Compose => format!("{cure}: docker compose up -d starts them, {heal} connects them"),
-            Runner::ClientCluster => {
-                format!("{cure}: client cluster runs them, start 1 in its terminal revives one, {heal} connects them")
-            }
-        }
-    }
-
     /// Who started the nodes: an error message suggests commands that work there.
     pub fn runner(&self) -> Runner {
         Runner::of(&self.cluster)
@@ -295,7 +282,7 @@ fn find<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Resu
                 let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
                 let [docker, terminal] =
                     [Runner::Compose, Runner::ClientCluster].map(|runner| runner.command(verb, &[NodeId(node)]));
-                Some(format!("; type {docker}, or {terminal}"))
+                Some(format!("; {docker}, or {terminal}"))
             }
             None => {
                 let names = commands.iter().map(|command| command.name());
@@ -312,7 +299,7 @@ fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
 }
 
 fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
-    let place = command.map_or("before the command".to_string(), |command| format!("of {}", command.name()));
+    let place = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
     let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE.contains(name));
     // Somebody who types `--port` may mean a flag that takes a PORT.
     let takes = flag.trim_start_matches('-').to_uppercase();
@@ -321,7 +308,9 @@ fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
         true => meant(flag, known().map(|(name, _)| name), ""),
         false => format!("did you mean {}?", like.join(" or ")),
     };
-    format!("unknown option {flag:?} {place}; {meant} (a text that starts with -- goes after a lone --)")
+    let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
+    let text = if takes_text { " (to pass it as a string, put -- before it)" } else { "" };
+    format!("unknown option {flag:?} {place}; {meant}{text}")
 }
 
 /// The cluster that a variable of the environment names. An empty variable counts as not set.
@@ -419,19 +408,22 @@ mod tests {
             assert_eq!(call(given).err().as_deref(), Some(why));
         }
         let unknown = call(&["say", "--form", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--form\" of say; did you mean --from?"), "{unknown}");
+        assert!(unknown.starts_with("unknown option \"--form\" for say; did you mean --from?"), "{unknown}");
         let unknown = call(&["say", "--index", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--index\" of say; did you mean --from?"), "{unknown}");
+        assert!(unknown.starts_with("unknown option \"--index\" for say; did you mean --from?"), "{unknown}");
         for (given, why) in [
-            (&["stop", "2"][..], "type docker container stop node_2, or stop 2 in the terminal of client cluster"),
-            (&["kill", "node_1"], "type docker container stop node_1, or stop 1 in the terminal of client cluster"),
-            (&["start"], "type docker container start node_3, or start 3 in the terminal of client cluster"),
+            (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
+            (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
+            (&["start"], "`docker container start node_3`, or type `start 3`"),
         ] {
             let unknown = call(given).err().unwrap_or_default();
-            assert_eq!(unknown, format!("unknown command {:?}; {why}", given[0]));
+            assert_eq!(
+                unknown,
+                format!("unknown command {:?}; run {why} in the terminal of `client cluster`", given[0])
+            );
         }
         let unknown = call(&["say", "--x", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--x\" of say; expected --cluster, --timeout, --help, --from"));
+        assert!(unknown.starts_with("unknown option \"--x\" for say; expected --cluster, --timeout, --help, --from"));
         let (_, arguments) = call(&["say", "--from", "+1"]).unwrap();
         assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(why))
             if why == "--from: expected a number from 1 to 9, got \"+1\""));

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 pub enum Failure {
     /// Exit code 2: one line that names what was given and what is allowed.
     Usage(String),
-    /// Exit code 1: says what was tried, how to cure it, and whether a change may still be committed.
+    /// Exit code 1: says what was tried, how to fix it, and whether a change may still be committed.
     NotDone(String),
     /// Exit code 1: the cluster has refused the change, and it will never be made.
     Refused(String),
@@ -57,7 +57,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => {
             let words: String = text.trim_end().chars().take(MOST_REPEATED).collect();
-            Failure::NotDone(format!("cannot write to standard output: {error}. It would have said:\n{words}"))
+            Failure::NotDone(format!("cannot write to standard output: {error}. The output was:\n{words}"))
         }
     })
 }

@@ -141,7 +141,7 @@ fn a_crash_at_any_point_of_sealing_and_publishing_leaves_a_node_that_starts() {
             assert_eq!(discard == [3], left != opening, "{point}");
             if at % 97 == 0 || left == opening {
                 let notes = boots(&left_files, &history, base, &point);
-                let shown = notes.iter().any(|note| note.contains("wal.3: it was never finished"));
+                let shown = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
                 assert_eq!((shown, notes.len()), (left != opening, discard.len()), "{point}: {notes:?}");
             }
         }
@@ -288,20 +288,20 @@ fn what_no_crash_leaves_is_refused() {
     assert_eq!(recover(&[], &[]).unwrap().active, 1);
 
     // Missing files.
-    refused(&[], &[(2, &second)], 1, "the file is missing, and so is snapshot.2, though wal.2 is there");
-    refused(&[(2, meta)], &[(1, &first)], 2, "the file is missing, though snapshot.2 is there");
-    refused(&[(2, meta)], &[], 2, "the file is missing, though snapshot.2 is there");
-    refused(&[], &[(1, &first), (3, &second)], 2, "the file is missing, though wal.3 is there");
+    refused(&[], &[(2, &second)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
+    refused(&[(2, meta)], &[(1, &first)], 2, "the file is missing, but snapshot.2 exists");
+    refused(&[(2, meta)], &[], 2, "the file is missing, but snapshot.2 exists");
+    refused(&[], &[(1, &first), (3, &second)], 2, "the file is missing, but wal.3 exists");
     // A file with an unfinished end, and another file after it.
-    refused(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "wal.2 was begun after it");
-    refused(&[], &[(1, b""), (2, &second)], 1, "its beginning is missing");
+    refused(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "because wal.2 exists");
+    refused(&[], &[(1, b""), (2, &second)], 1, "the first records are missing");
     let torn = &second[..second.len() - 1];
-    refused(&[], &[(1, &first), (2, torn), (3, &second)], 2, "wal.3 was begun after it");
-    refused(&[(2, meta)], &[(2, torn)], 2, "before snapshot.2 was put in place");
-    refused(&[(2, meta)], &[(2, b"")], 2, "its beginning is missing");
+    refused(&[], &[(1, &first), (2, torn), (3, &second)], 2, "because wal.3 exists");
+    refused(&[(2, meta)], &[(2, torn)], 2, "because snapshot.2 exists");
+    refused(&[(2, meta)], &[(2, b"")], 2, "the first records are missing");
     // A file of another node or of another disk.
     let other = log_of(&Owner { disk: DiskId(1), ..OWNER }, std::slice::from_ref(&opening)).0;
-    refused(&[], &[(1, &first), (2, &other)], 2, "it is of node_1 of 3 with disk 0000000000000001");
+    refused(&[], &[(1, &first), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
     // Bases that differ from the log before them.
     let wrong = |change: &dyn Fn(&mut Vec<Record>)| {
         let mut opening = opening.clone();
@@ -310,21 +310,21 @@ fn what_no_crash_leaves_is_refused() {
     };
     let id = meta.last;
     let summed = wrong(&|records| records[0] = Record::Base { id, sum: meta.sum ^ 1 });
-    refused(&[], &[(1, &first), (2, &summed)], 2, "has the checksum");
-    refused(&[(2, meta)], &[(2, &summed)], 2, "the snapshot has the checksum");
+    refused(&[], &[(1, &first), (2, &summed)], 2, "has checksum");
+    refused(&[(2, meta)], &[(2, &summed)], 2, "the snapshot has checksum");
     let earlier = SnapshotMeta { last: history.0.entry(1).unwrap().id, ..meta };
-    refused(&[(2, earlier)], &[(2, &second)], 2, "but the snapshot goes through 1@1");
-    refused(&[], &[(1, &first), (2, &wrong(&|records| drop(records.remove(0))))], 2, "opens with a base");
+    refused(&[(2, earlier)], &[(2, &second)], 2, "but the snapshot ends at 1@1");
+    refused(&[], &[(1, &first), (2, &wrong(&|records| drop(records.remove(0))))], 2, "must start with a base record");
     let twice = wrong(&|records| records.push(records[0].clone()));
-    refused(&[], &[(1, &first), (2, &twice)], 2, "stands nowhere else");
-    refused(&[], &[(1, &second)], 1, "stands nowhere else");
+    refused(&[], &[(1, &first), (2, &twice)], 2, "only allowed at the start of a file");
+    refused(&[], &[(1, &second)], 1, "only allowed at the start of a file");
     // An unfinished install, after which the node wrote something.
     let far = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
     let unfounded = log_of(&OWNER, &[vec![far.clone(), vote(1, 1)]]).0;
     assert_eq!(recover(&[], &[(1, &first), (2, &unfounded)]).unwrap().discard, [2]);
     let more = log_of(&OWNER, &[vec![far, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
-    refused(&[], &[(1, &first), (2, &more)], 2, "its base names was lost");
-    refused(&[], &[(1, &first), (2, &unfounded), (3, &second)], 2, "wal.3 was begun after it");
+    refused(&[], &[(1, &first), (2, &more)], 2, "the snapshot of its base record is missing");
+    refused(&[], &[(1, &first), (2, &unfounded), (3, &second)], 2, "because wal.3 exists");
 }
 
 #[test]

@@ -102,16 +102,20 @@ pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
 /// Makes the directory if it is missing, and locks it. The kernel releases the lock when the file is closed, however
 /// the process ends.
 pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
-    fs::create_dir_all(dir).or_cannot("make the directory", dir)?;
+    fs::create_dir_all(dir).or_cannot("create the directory", dir)?;
     let path = dir.join(LOCK);
-    let file =
-        OpenOptions::new().write(true).create(true).truncate(false).open(&path).or_cannot("open the lock", &path)?;
+    let file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&path)
+        .or_cannot("open the lock file", &path)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(DiskError::new(
             dir,
-            "the directory is in use by another running node",
-            "stop that one, or give this node a directory of its own with --data-dir",
+            "the directory is in use by another node",
+            "stop that node, or choose another directory with --data-dir",
         )),
         Err(TryLockError::Error(error)) => Err(cannot_lock(dir, &error)),
     }
@@ -119,8 +123,8 @@ pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
 
 /// Some network drives have no locks.
 fn cannot_lock(dir: &Path, error: &io::Error) -> DiskError {
-    let cure = "a network drive may have no locks: choose a directory on a local disk with --data-dir";
-    DiskError::new(dir, format!("the directory cannot be locked: {error}"), cure)
+    let help = "network drives may not support locks; choose a local directory with --data-dir";
+    DiskError::new(dir, format!("cannot lock the directory: {error}"), help)
 }
 
 /// Makes the names in the directory durable.
@@ -162,8 +166,8 @@ mod tests {
     fn a_drive_without_locks_is_not_called_broken() {
         for code in [37, 38, 95] {
             let text = cannot_lock(Path::new("/mnt/lab"), &io::Error::from_raw_os_error(code)).to_string();
-            assert!(text.starts_with("/mnt/lab: the directory cannot be locked: "), "{text}");
-            assert!(text.ends_with("choose a directory on a local disk with --data-dir"), "{text}");
+            assert!(text.starts_with("/mnt/lab: cannot lock the directory: "), "{text}");
+            assert!(text.ends_with("choose a local directory with --data-dir"), "{text}");
         }
     }
 }

@@ -273,14 +273,14 @@ fn a_piece_that_does_not_fit_and_a_whole_that_is_not_right_are_broken() {
         }
         assert_eq!(names(&dir.0), names_of(&["wal.1"]), "{why}");
     };
-    broken(&[(meta, 10, &text[10..])], "nothing before it is stored");
+    broken(&[(meta, 10, &text[10..])], "but no earlier chunk");
     broken(&[(meta, 0, &text[..10]), (meta, 11, &text[11..])], "do not follow the 10 stored bytes");
     broken(&[(meta, 0, &text[..10]), (other, 10, &text[10..])], "bytes 10..");
     broken(&[(meta, 0, &text[..10]), (meta, 10, &text)], "do not follow");
     let damaged = text.replacen("four", "f0ur", 1);
     broken(&[(meta, 0, &damaged)], "of the snapshot");
     let announced = SnapshotMeta { crc: meta.crc ^ 1, ..meta };
-    broken(&[(announced, 0, &text)], "not as it was announced");
+    broken(&[(announced, 0, &text)], "differs from what the leader announced");
     receive(&mut receiver, (meta, text));
 }
 
@@ -317,7 +317,11 @@ fn a_failure_anywhere_closes_the_log_for_ever() {
     let (mut wal, history) = begin(&dir);
     fs::create_dir(dir.0.join("wal.2")).unwrap();
     let error = history.seal(&mut wal, 5).unwrap_err().to_string();
-    assert!(error.contains("wal.2: cannot make the next file of the log") && error.contains("move away"), "{error}");
+    assert!(
+        error.contains("wal.2: cannot create the next log file")
+            && error.contains("move the existing file or directory away"),
+        "{error}"
+    );
     fs::remove_dir(dir.0.join("wal.2")).unwrap();
     for error in [history.seal(&mut wal, 5).unwrap_err(), wal.append(&[entry(8, 3, "x")]).unwrap_err()] {
         assert!(error.to_string().contains("the log is closed"), "{error}");

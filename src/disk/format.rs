@@ -47,13 +47,13 @@ pub(super) fn is_marked(dir: &Path) -> Result<bool, DiskError> {
         Ok(format) if format > FORMAT => Err(DiskError::new(
             dir,
             format!("the directory has format {format}, and this program knows the formats up to {FORMAT}"),
-            "a newer version of the program wrote it: run that version",
+            "a newer version wrote this directory; run that version",
         )),
         Ok(format) => Ok(format == FORMAT),
         Err(_) => Err(DiskError::new(
             &path,
-            format!("expected the number of the directory's format, found {}", shorten(text.trim())),
-            "remove the file if no newer version of the program has used the directory",
+            format!("expected a format number, found {}", shorten(text.trim())),
+            "if no newer version has used the directory, remove this file",
         )),
     }
 }
@@ -143,7 +143,7 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
 /// The text of a snapshot in today's words; `None` if it has them already. The error says what is wrong with it.
 fn todays_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
     match str::from_utf8(text) {
-        Ok(text) if text.starts_with(OLD_SNAPSHOT) => translate(text).map(Some).ok_or("its checksum is wrong"),
+        Ok(text) if text.starts_with(OLD_SNAPSHOT) => translate(text).map(Some).ok_or("checksum mismatch"),
         // The reader judges it.
         _ => Ok(None),
     }

@@ -85,7 +85,7 @@ fn an_old_directory_that_is_refused_stays_as_it_is() {
     for at in [20, 200, old[0].1.len() - 3] {
         let mut files = old.clone();
         files[0].1[at] ^= 1;
-        is_refused_and_stays(&files, 1, "snapshot.4: the snapshot cannot be used");
+        is_refused_and_stays(&files, 1, "snapshot.4: invalid snapshot");
     }
     // The snapshot is right, and of format 1. The log after it has lost its first record.
     let mut files = old;
@@ -100,8 +100,8 @@ fn a_directory_says_its_format_and_a_newer_one_is_refused() {
     let mark = dir.0.join(NAME);
     assert_eq!(fs::read_to_string(&mark).unwrap(), "2\n");
     for (text, expected) in [
-        ("3\n", "the directory has format 3, and this program knows the formats up to 2; a newer version"),
-        ("x\n", "/format: expected the number of the directory's format, found \"x\"; remove the file"),
+        ("3\n", "the directory has format 3, and this program knows the formats up to 2; help: a newer version"),
+        ("x\n", "/format: expected a format number, found \"x\"; help: if no newer version"),
         ("2\r\n", ""),
     ] {
         fs::write(&mark, text).unwrap();

@@ -205,13 +205,12 @@ impl Scan<'_> {
     fn step(&mut self) -> Result<(), LineFault> {
         let rest = &self.bytes[self.offset..];
         let Some(length) = find(rest, b'\n') else {
-            return Err(LineFault::Bad("the line has no end".to_owned()));
+            return Err(LineFault::Bad("missing newline".to_owned()));
         };
         let (place, text) = check_line(&rest[..length]).map_err(|what| LineFault::Bad(what.to_owned()))?;
         self.check_place(place)?;
-        let line = read_line(text).map_err(|why| {
-            LineFault::Foreign(format!("its checksum is right, but it is no record that this version knows: {why}"))
-        })?;
+        let line = read_line(text)
+            .map_err(|why| LineFault::Foreign(format!("unknown record with a valid checksum: {why}")))?;
         let end = self.offset + length + 1;
         self.take(place, line, end)?;
         self.offset = end;
@@ -230,17 +229,17 @@ impl Scan<'_> {
         }
         // An unfinished write leaves a damaged line or none. Only a person moves whole lines.
         let what =
-            format!("record {place} where record {pos} of batch {batch} is due: a line is missing, doubled or moved");
+            format!("expected record {pos} of batch {batch}, found {place}: a line is missing, duplicated or moved");
         Err(LineFault::Impossible(what))
     }
 
     /// Takes a record that ends at `end` and is in its place. If it is the last one, takes the whole batch.
     fn take(&mut self, place: RecordPlace, line: WalLine, end: usize) -> Result<(), LineFault> {
-        let impossible = |why: String| LineFault::Impossible(format!("it cannot follow what is before it: {why}"));
+        let impossible = |why: String| LineFault::Impossible(format!("record conflicts with earlier records: {why}"));
         let record = match line {
             WalLine::Owner(owner) => {
                 if place != (RecordPlace { batch: FIRST_BATCH, pos: 1, count: 1 }) {
-                    return Err(impossible("only the first record names the node".to_owned()));
+                    return Err(impossible("only the first record may name the node".to_owned()));
                 }
                 self.done.owner = Some(owner);
                 self.finish(place.batch, end);
@@ -249,13 +248,17 @@ impl Scan<'_> {
             WalLine::Record(record) => record,
         };
         if place.batch == FIRST_BATCH {
-            return Err(impossible("the first record names the node".to_owned()));
+            return Err(impossible("the first record must name the node".to_owned()));
         }
         let opens = self.file > FIRST_FILE && (place.batch, place.pos) == (OPENING_BATCH, 1);
         match &record {
             Record::Base { id, sum } if opens => self.done.base = Some(LogEnd { last: *id, sum: *sum }),
-            Record::Base { .. } => return Err(impossible("a base opens a file, and stands nowhere else".to_owned())),
-            _ if opens => return Err(impossible("a file after the first opens with a base".to_owned())),
+            Record::Base { .. } => {
+                return Err(impossible("a base record is only allowed at the start of a file".to_owned()));
+            }
+            _ if opens => {
+                return Err(impossible("every file after the first must start with a base record".to_owned()));
+            }
             // The base is no longer in the log. (It was committed, so this needs nodes that were started from old
             // copies.)
             Record::Truncate { from } => _ = self.done.base.take_if(|base| *from <= base.last.index),
@@ -275,9 +278,7 @@ impl Scan<'_> {
         if !self.done.unfounded {
             records.into_iter().try_for_each(|record| self.done.persistent.apply(record)).map_err(impossible)?;
         } else if end < self.bytes.len() {
-            return Err(impossible(
-                "the snapshot that its base names was lost, and more than its opening follows".to_owned(),
-            ));
+            return Err(impossible("the file has entries, but the snapshot of its base record is missing".to_owned()));
         }
         self.finish(place.batch, end);
         Ok(())
@@ -288,12 +289,12 @@ impl Scan<'_> {
         let before = &self.done.persistent;
         let (name, found) = match self.snapshot {
             Some(meta) if meta.last == id => ("the snapshot", meta.sum),
-            Some(meta) => return Err(format!("it begins after {id}, but the snapshot goes through {}", meta.last)),
-            None if before.has(id) => ("the log before it", sum_through(before, self.known, id)),
+            Some(meta) => return Err(format!("the file starts after {id}, but the snapshot ends at {}", meta.last)),
+            None if before.has(id) => ("the previous log file", sum_through(before, self.known, id)),
             None => return Ok(false),
         };
         if found != sum {
-            return Err(format!("{name} has the checksum {found:08x} through {id}, but this one has {sum:08x}"));
+            return Err(format!("{name} has checksum {found:08x} through {id}, but this file has {sum:08x}"));
         }
         Ok(true)
     }
@@ -322,13 +323,12 @@ impl Scan<'_> {
         if let Some((at, place)) = find_later(&self.bytes[self.offset..], unfinished + 1) {
             let at = self.offset + at;
             return Err(here(format!(
-                "{what}; it was synced once, for record {place} of a later batch follows at byte {at}"
+                "{what}; this is not an interrupted write, because record {place} of a later batch follows at byte \
+                 {at}"
             )));
         }
         if unfinished == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
-            return Err(here(format!(
-                "{what}; and more follows than a crash leaves of the record that names the node"
-            )));
+            return Err(here(format!("{what}; the file is too long for an interrupted write of its first record")));
         }
         Ok(Scanned { torn: Some(here(what)), ..self.done })
     }
@@ -365,7 +365,7 @@ pub(super) fn check_line(line: &[u8]) -> Result<(RecordPlace, &str), &'static st
     }
     // The sum is correct, so the rest was written like this. It is checked all the same.
     let Ok(text) = str::from_utf8(summed) else { return Err("the line is not UTF-8") };
-    split_place(text).ok_or("the line does not name its batch")
+    split_place(text).ok_or("the line has no batch number")
 }
 
 /// `CRC rest`

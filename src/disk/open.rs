@@ -47,7 +47,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let files = Files::list(dir)?;
     let unnumbered = dir.join("wal");
     if files.wals.is_empty() && unnumbered.exists() {
-        return Err(DiskError::new(&unnumbered, "no released version wrote this log", "rename it to wal.1"));
+        return Err(DiskError::new(&unnumbered, "no released version uses this file name", "rename it to wal.1"));
     }
     let is_marked = format::is_marked(dir)?;
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
@@ -156,7 +156,7 @@ fn make(file: &mut File, dir: &Path, path: &Path, owner: Owner, torn: bool) -> R
 }
 
 fn cut(file: &File, path: &Path, len: u64) -> Result<(), DiskError> {
-    file.set_len(len).or_cannot("cut off the unfinished write", path)
+    file.set_len(len).or_cannot("truncate the incomplete write", path)
 }
 
 fn write_and_sync(file: &mut File, path: &Path, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
@@ -181,18 +181,17 @@ fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<(), Di
 fn check_owner(dir: &Path, found: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {
     if found.node != node {
         let what = format!("the directory belongs to {} of {}, but this is {node} of {size}", found.node, found.size);
-        let cure =
-            format!("start this node with --id {}, or give it a directory of its own with --data-dir", found.node.0);
-        return Err(DiskError::new(dir, what, cure));
+        let help = format!("start this node with --id {}, or choose another directory with --data-dir", found.node.0);
+        return Err(DiskError::new(dir, what, help));
     }
     if found.size != size {
-        let what = format!("the directory was made for {node} of {}, but this is {node} of {size}", found.size);
-        let cure = format!(
-            "a cluster cannot change its size: start it with --cluster-size {0} (CLUSTER_SIZE={0}), or give all its nodes \
-             new directories: docker compose --profile five down -v deletes the old ones",
+        let what = format!("the directory was created for {node} of {}, but this is {node} of {size}", found.size);
+        let help = format!(
+            "a cluster cannot change its size. Use --cluster-size {0} (CLUSTER_SIZE={0}), or delete the data of all \
+             nodes: docker compose --profile five down -v",
             found.size
         );
-        return Err(DiskError::new(dir, what, cure));
+        return Err(DiskError::new(dir, what, help));
     }
     Ok(())
 }

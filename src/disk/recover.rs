@@ -41,14 +41,14 @@ impl Recovery {
         for (number, due) in numbers.iter().zip(first..) {
             if *number != due {
                 let and = if due == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
-                return Err(wrong(due, format!("the file is missing{and}, though wal.{number} is there")));
+                return Err(wrong(due, format!("the file is missing{and}, but wal.{number} exists")));
             }
         }
         let last = match (numbers.last(), snapshot) {
             (Some(last), _) => *last,
             (None, None) => FIRST_FILE,
             (None, Some(_)) => {
-                return Err(wrong(first, format!("the file is missing, though snapshot.{first} is there")));
+                return Err(wrong(first, format!("the file is missing, but snapshot.{first} exists")));
             }
         };
         let found = Recovered { snapshot: snapshot.map(|(number, _)| number), discard, ..Recovered::default() };
@@ -69,28 +69,28 @@ impl Recovery {
         let torn = log.torn.take();
         let unfinished = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
         if number < self.last && (unfinished || torn.is_some() || last_batch == 0) {
-            let why = torn.unwrap_or_else(|| wrong(number, "its beginning is missing".to_owned()));
-            let what = format!("{}; it was synced once, for wal.{} was begun after it", why.what, number + 1);
+            let why = torn.unwrap_or_else(|| wrong(number, "the first records are missing".to_owned()));
+            let what = format!("{}; this is not an interrupted write, because wal.{} exists", why.what, number + 1);
             return Err(Corruption { what, ..why });
         }
         if unfinished && number == self.first {
-            let why = torn.unwrap_or_else(|| wrong(number, "its beginning is missing".to_owned()));
-            let what = format!("{}; it was synced once, before snapshot.{number} was put in place", why.what);
+            let why = torn.unwrap_or_else(|| wrong(number, "the first records are missing".to_owned()));
+            let what = format!("{}; this is not an interrupted write, because snapshot.{number} exists", why.what);
             return Err(Corruption { what, ..why });
         }
         if let (Some(ours), Some(found)) = (self.found.log.owner, owner)
             && ours != found
         {
-            let what = format!("it is of {found}, but the file before it is of {ours}");
+            let what = format!("the file belongs to {found}, but the previous file belongs to {ours}");
             return Err(wrong(number, what));
         }
         if unfinished {
             let why = match torn {
                 Some(torn) => torn.to_string(),
-                None if unfounded => "its snapshot was not put in place".to_owned(),
-                None => "its opening is missing".to_owned(),
+                None if unfounded => "its snapshot is missing".to_owned(),
+                None => "the first records are missing".to_owned(),
             };
-            self.found.torn = Some(format!("wal.{number}: it was never finished ({why}): thrown away"));
+            self.found.torn = Some(format!("wal.{number}: removed an incomplete file ({why})"));
             self.found.discard.push(number);
             self.found.log.persistent = log.persistent;
             return Ok(());
@@ -98,7 +98,7 @@ impl Recovery {
         (self.found.log, self.found.active) = (log, number);
         self.found.torn = torn.map(|torn| {
             let (batch, cut) = (last_batch + 1, bytes.len() - valid_len);
-            format!("wal.{number}: batch {batch} was never finished ({torn}): cut off the last {cut} bytes")
+            format!("wal.{number}: batch {batch} is incomplete ({torn}): removed the last {cut} bytes")
         });
         Ok(())
     }

@@ -33,7 +33,7 @@ impl Growing {
     /// Makes the file. It cannot be there yet: all names differ, and the start removed what an earlier process left.
     fn create(path: &Path) -> Result<Growing, DiskError> {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path);
-        Ok(Growing { file: file.or_cannot("make the file", path)?, unsynced: 0 })
+        Ok(Growing { file: file.or_cannot("create the file", path)?, unsynced: 0 })
     }
 
     /// The whole file, synced.
@@ -86,7 +86,7 @@ impl SnapshotFile {
         let file = unpoisoned(self.file.lock());
         match is_as_written(&file, self.meta) {
             Ok(true) => Ok(()),
-            Ok(false) => Err("it is not what was written".to_owned()),
+            Ok(false) => Err("the content differs from what was written".to_owned()),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -108,7 +108,7 @@ impl SnapshotFile {
         }
         if let Err(error) = str::from_utf8(&piece) {
             if error.error_len().is_some() || (error.valid_up_to() == 0 && !piece.is_empty()) {
-                return Err(io::Error::new(ErrorKind::InvalidData, format!("no whole character at byte {offset}")));
+                return Err(io::Error::new(ErrorKind::InvalidData, format!("invalid UTF-8 at byte {offset}")));
             }
             piece.truncate(error.valid_up_to());
         }
@@ -195,7 +195,7 @@ impl Sealed {
         drop(out);
         let file = file.finish(&path)?;
         if !is_as_written(&file, meta).or_cannot("read the snapshot", &path)? {
-            let why = "it does not read back as it was written";
+            let why = "the content read back differs from what was written";
             return Err(DiskError::damaged_snapshot(&path, why));
         }
         Ok(Made { number, whole: Whole { meta, file, temp } })
@@ -284,7 +284,7 @@ impl Receiver {
     pub fn store(&mut self, chunk: &StoreChunk) -> Result<Received, DiskError> {
         match self.write(chunk) {
             Err(DiskError { path, what, no_room: true, .. }) => {
-                Ok(Received::Broken(format!("{}: {what}; make room for it", path.display())))
+                Ok(Received::Broken(format!("{}: {what}; help: free some disk space", path.display())))
             }
             stored => stored,
         }
@@ -297,10 +297,7 @@ impl Receiver {
             self.receiving = Some(self.begin(chunk.meta)?);
         }
         let Some(mut receiving) = self.receiving.take() else {
-            return Ok(Received::Broken(format!(
-                "a piece from byte {}, but nothing before it is stored",
-                chunk.offset
-            )));
+            return Ok(Received::Broken(format!("received a chunk at byte {}, but no earlier chunk", chunk.offset)));
         };
         let (meta, through) = (receiving.meta, receiving.through + chunk.data.len() as u64);
         if meta != chunk.meta || receiving.through != chunk.offset || through > meta.bytes {
@@ -345,8 +342,8 @@ impl Receiving {
             Err(wrong) => return Ok(Received::Broken(wrong.to_string())),
         };
         if found != meta {
-            let what = format!("it goes through {} with {} bytes, crc={:08x}", found.last, found.bytes, found.crc);
-            return Ok(Received::Broken(format!("{what}, not as it was announced")));
+            let what = format!("it ends at {} and has {} bytes, crc={:08x}", found.last, found.bytes, found.crc);
+            return Ok(Received::Broken(format!("{what}, which differs from what the leader announced")));
         }
         Ok(Received::Whole(Box::new(Stored { whole: Whole { meta, file, temp }, store })))
     }

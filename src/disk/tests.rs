@@ -217,13 +217,13 @@ fn midlog_corrupt_a_missing_or_doubled_or_moved_line_is_refused() {
         let mut doubled = lines.clone();
         doubled.insert(line, lines[line]);
         let corruption = scan(&doubled.concat()).unwrap_err();
-        assert!(corruption.line == line + 2 && corruption.what.contains("doubled or moved"), "{corruption}");
+        assert!(corruption.line == line + 2 && corruption.what.contains("duplicated or moved"), "{corruption}");
 
         if !last {
             let mut swapped = lines.clone();
             swapped.swap(line, line + 1);
             let corruption = scan(&swapped.concat()).unwrap_err();
-            assert!(corruption.line == line + 1 && corruption.what.contains("doubled or moved"), "{corruption}");
+            assert!(corruption.line == line + 1 && corruption.what.contains("duplicated or moved"), "{corruption}");
         }
     }
 }
@@ -252,8 +252,8 @@ fn the_first_record_and_no_other_names_the_node() {
     encode_header(&OWNER, &mut header);
     for (before, body, why) in [
         (&*header, "2.1/1 node 1 of 3 disk=9f3a01c2d4e5f607", "only the first record"),
-        ("", "1.1/1 vote term=3 for=none", "the first record names the node"),
-        (&header, "2.1/1 colour blue", "no record that this version knows"),
+        ("", "1.1/1 vote term=3 for=none", "the first record must name the node"),
+        (&header, "2.1/1 colour blue", "unknown record with a valid checksum"),
     ] {
         let text = format!("{before}{:08x} {body}\n", crate::text::checksum::crc32(0, body.as_bytes()));
         let corruption = scan(text.as_bytes()).unwrap_err();
@@ -302,7 +302,7 @@ fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
         let cut = len > whole.checked_sub(1).map_or(0, |last| ends[last]);
         assert_eq!(opened.notes.len(), usize::from(cut), "{len} bytes");
         for note in &opened.notes {
-            assert!(note.contains("wal.1: batch") && note.contains("cut off the last"), "{note}");
+            assert!(note.contains("wal.1: batch") && note.contains("removed the last"), "{note}");
         }
         assert_eq!(opened.disk == OWNER.disk, whole > 0, "a disk that was never synced is new");
         // The numbers go on, and the tail is gone for good.
@@ -318,7 +318,7 @@ fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
     }
 }
 
-/// The error says where, what and the cure. What is there stays as it was.
+/// The error says where, what and the fix. What is there stays as it was.
 #[test]
 fn what_is_no_log_of_this_node_is_refused() {
     let diary = "Dear diary, today I learned about consensus.\n".repeat(10);
@@ -326,7 +326,7 @@ fn what_is_no_log_of_this_node_is_refused() {
     damaged[ends[0] + 12] ^= 1;
     let place = format!("wal.1: line 2, byte {}: the checksum does not match", ends[0]);
     let file = |name: &'static str, bytes: &[u8]| (name, bytes.to_vec());
-    for ((name, bytes), error, cure) in [
+    for ((name, bytes), error, help) in [
         (file("wal.1", diary.as_bytes()), "wal.1: line 1, byte 0", "move the directory away"),
         (file("wal.1", &damaged), &place, "move the directory away"),
         // Opened as an empty directory, it would be a new disk beside the old log.
@@ -335,26 +335,26 @@ fn what_is_no_log_of_this_node_is_refused() {
         let dir = TempDir::new();
         fs::write(dir.0.join(name), &bytes).unwrap();
         let refused = dir.open().unwrap_err().to_string();
-        assert!(refused.contains(error) && refused.contains(cure), "{refused}");
+        assert!(refused.contains(error) && refused.contains(help), "{refused}");
         assert_eq!((fs::read(dir.0.join(name)).unwrap(), dir.wal().exists()), (bytes, name == "wal.1"));
     }
 }
 
 #[test]
 fn a_log_that_cannot_be_opened_written_or_synced_ends_the_node() {
-    for (device, error, cure) in [
-        ("/dev/full", "wal.1: cannot write the log at byte 0: No space left on device", "make room"),
+    for (device, error, help) in [
+        ("/dev/full", "wal.1: cannot write the log at byte 0: No space left on device", "free some disk space"),
         ("/dev/null", "wal.1: cannot sync the log: Invalid argument", ""),
-        ("/dev", "wal.1: cannot open the log", "move away"),
+        ("/dev", "wal.1: cannot open the log", "move the existing file or directory away"),
     ] {
         let dir = TempDir::new();
         symlink(device, dir.wal()).unwrap();
         let refused = dir.open().unwrap_err().to_string();
-        assert!(refused.contains(error) && refused.contains(cure), "{refused}");
+        assert!(refused.contains(error) && refused.contains(help), "{refused}");
     }
     let file = std::env::current_exe().unwrap();
     let error = open(&file, ME, SIZE).unwrap_err().to_string();
-    assert!(error.contains("cannot make the directory") && error.contains("--data-dir"), "{error}");
+    assert!(error.contains("cannot create the directory") && error.contains("--data-dir"), "{error}");
 }
 
 #[test]
@@ -371,7 +371,7 @@ fn a_failed_write_or_sync_closes_the_log_for_ever() {
         let error = wal.append(&[vote(1, 1)]).unwrap_err().to_string();
         assert!(error.contains("the log is closed"), "{error}");
         assert!(wal.append(&[]).is_err());
-        assert_eq!(wal.syncs(), syncs, "never tried again");
+        assert_eq!(wal.syncs(), syncs, "never retried");
     }
 }
 
@@ -414,7 +414,7 @@ fn a_locked_directory_is_refused_until_its_node_ends() {
     let first = dir.open().unwrap();
     let error = dir.open().unwrap_err().to_string();
     let name = dir.0.display().to_string();
-    assert!(error.starts_with(&name) && error.contains("in use by another running node"), "{error}");
+    assert!(error.starts_with(&name) && error.contains("in use by another node"), "{error}");
     assert!(error.contains("--data-dir"), "{error}");
     drop(first);
     dir.open().unwrap();
@@ -430,7 +430,7 @@ fn a_foreign_directory_is_refused_and_left_alone() {
     assert!(error.contains("belongs to node_1 of 3, but this is node_2 of 3"), "{error}");
     assert!(error.contains("--id 1") && error.contains("--data-dir"), "{error}");
     let error = open(&dir.0, ME, 5).unwrap_err().to_string();
-    assert!(error.contains("made for node_1 of 3, but this is node_1 of 5"), "{error}");
+    assert!(error.contains("created for node_1 of 3, but this is node_1 of 5"), "{error}");
     assert!(error.contains("--cluster-size 3"), "{error}");
     assert_eq!(fs::read(dir.wal()).unwrap(), before);
 }

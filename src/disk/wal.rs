@@ -123,8 +123,8 @@ impl Wal {
     /// refused.
     fn step<T>(&mut self, act: impl FnOnce(&mut Wal) -> Result<T, DiskError>) -> Result<T, DiskError> {
         if self.failed {
-            let cure = "end the node: a failed write or sync is never tried again";
-            return Err(DiskError::new(&self.active.path, "the log is closed, for a write to it has failed", cure));
+            let help = "stop the node; a failed write or sync is never retried";
+            return Err(DiskError::new(&self.active.path, "the log is closed after a failed write", help));
         }
         self.failed = true;
         let done = act(self)?;
@@ -220,10 +220,10 @@ impl Wal {
             .write(true)
             .create_new(true)
             .open(&path)
-            .or_cannot("make the next file of the log", &path)?;
-        write_at(&mut file, 0, self.buffer.as_bytes()).or_cannot("write what the file opens with", &path)?;
+            .or_cannot("create the next log file", &path)?;
+        write_at(&mut file, 0, self.buffer.as_bytes()).or_cannot("write the first records", &path)?;
         self.syncs += 1;
-        file.sync_all().or_cannot("sync what the file opens with", &path)?;
+        file.sync_all().or_cannot("sync the first records", &path)?;
         directory::sync(&self.dir)?;
 
         // Cuts off the unused part of the length. If that fails, a reader still stops before it.

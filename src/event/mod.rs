@@ -117,7 +117,7 @@ pub enum Fact {
     Fault { text: String },
     /// DISK: what the node found and repaired on its disk, or that the disk is slow, in words
     Disk { text: String },
-    /// ERROR: what is wrong, where, and the cure
+    /// ERROR: what is wrong, where, and the fix
     Error { text: String },
 }
 

@@ -15,12 +15,12 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::{Head, HttpError, refused};
 use crate::text::shorten;
 
-/// Refuses what another web page may have sent. `names` are the server's own, besides localhost; `cure` says how a
+/// Refuses what another web page may have sent. `names` are the server's own, besides localhost; `help` says how a
 /// program finds one.
-pub fn check(head: &Head, names: &[impl Borrow<str>], cure: &str) -> Result<(), HttpError> {
+pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
     if !is_for(head, names) {
         let host = shorten(&head.host);
-        return refused(421, format!("Host: {host} is no name of this server, and no address. Cure: {cure}"));
+        return refused(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
     // Behind a TLS proxy the page has https; the host and its port are the same.
     let own = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
@@ -29,7 +29,7 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], cure: &str) -> Result<(), 
         Some(origin) => refused(
             403,
             format!(
-                "Origin: a page of {} may not ask here, only one of {}. Cure behind a proxy: let it pass Host on",
+                "requests from Origin {} are not allowed, expected {}; help: a proxy must forward the Host header",
                 shorten(origin),
                 own[0]
             ),

@@ -51,8 +51,8 @@ const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "
 
 /// How systems name a read that took too long.
 const TIMED_OUT: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
-const LATE: &str = "the body of the request did not come in time";
-const BARE: &str = "a line must end with CR LF: found one without the other";
+const LATE: &str = "timed out reading the request body";
+const BARE: &str = "a line must end with CR LF, found only one of them";
 
 /// The first part of a request: everything before the body.
 #[derive(Debug, PartialEq, Eq)]
@@ -119,7 +119,7 @@ impl Head {
         let first = values.next();
         match values.next() {
             None => Ok(first),
-            Some(_) => bad(format!("{name}: expected once, got more")),
+            Some(_) => bad(format!("duplicate header {name}")),
         }
     }
 
@@ -228,7 +228,7 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     head.host = match head.one("host")? {
         Some(host) => host.to_string(),
         None if head.old => String::new(),
-        None => return bad("expected a Host field, found none"),
+        None => return bad("missing Host header"),
     };
     head.waits = match head.one("expect")? {
         None => false,
@@ -248,7 +248,7 @@ fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> 
     let parts: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
     let [method, target, version] = parts[..] else { return bad(EXPECTED) };
     if !target.is_ascii() {
-        return bad("the target holds a character beyond ASCII: percent-encode it, as é is %C3%A9");
+        return bad("the URL has a non-ASCII character; percent-encode it, like %C3%A9 for é");
     }
     if !is_token(method) || target.is_empty() || !target.iter().all(u8::is_ascii_graphic) {
         return bad(EXPECTED);
@@ -271,17 +271,17 @@ fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> 
 /// `name: value`.
 fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
     if matches!(line.first(), Some(b' ' | b'\t')) {
-        return bad("a header field goes on in the next line: folded fields are not accepted");
+        return bad("folded header lines are not supported");
     }
     let Some(colon) = line.iter().position(|byte| *byte == b':') else {
-        return bad("expected a header field like Name: value, found no colon");
+        return bad("expected a header like Name: value, found no colon");
     };
     let (name, value) = (&line[..colon], &line[colon + 1..]);
     if !is_token(name) {
-        return bad("expected the name of a header field of letters, digits and -, with its colon right after it");
+        return bad("expected a header name of letters, digits and -, directly followed by a colon");
     }
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
-        return bad("found a control character in a header field");
+        return bad("control character in a header");
     }
     // Bytes beyond ASCII have no meaning here (RFC 9110 §5.5), so any replacement will do.
     let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));
@@ -304,7 +304,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
                 _ => refused(413, format!("expected a body of at most {MAX_BODY} bytes")),
             }
         }
-        (None, None) if head.method == "POST" => refused(411, "a POST needs a body and its Content-Length"),
+        (None, None) if head.method == "POST" => refused(411, "a POST needs a body and a Content-Length header"),
         (None, None) => Ok(Framing::Length(0)),
     }
 }
@@ -417,7 +417,7 @@ impl<S: ByteSource> RequestReader<S> {
             if seen == MAX_HEAD {
                 return refused(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
             }
-            self.more(deadline, "the head of the request did not come in time")?;
+            self.more(deadline, "timed out reading the request headers")?;
         }
     }
 
@@ -457,7 +457,7 @@ impl<S: ByteSource> RequestReader<S> {
             }
             body.append(&mut self.take(size, deadline)?);
             if self.take(2, deadline)? != b"\r\n" {
-                return bad("a chunk is not as long as it says");
+                return bad("the length of a chunk differs from its declared size");
             }
         }
         loop {
@@ -475,7 +475,7 @@ impl<S: ByteSource> RequestReader<S> {
             let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
             let end = end.unwrap_or(self.bytes.len());
             if end > MAX_CHUNK_LINE || *lines > MAX_CHUNK_LINES {
-                return bad("the lines between the chunks are too long or too many");
+                return bad("too much data between chunks");
             }
             if self.bytes[end..].starts_with(b"\r\n") {
                 *lines += end + 2;

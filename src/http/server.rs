@@ -23,9 +23,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
         };
         let stream = Arc::new(stream);
         let Some(slot) = slots.take_soon(&stream, CROWD_PATIENCE) else {
-            let why = format!(
-                "{MAX_CONNECTIONS} connections are open, none of them is idle, and no more are taken: close some"
-            );
+            let why = format!("too many active connections (limit {MAX_CONNECTIONS}); try again later");
             let _ = turn_away(&stream, &**service, why);
             continue;
         };
@@ -34,7 +32,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
         // The thread returns why the connection ended. Nobody needs to know.
         if let Err(error) = thread.spawn(move || talk(&caller, Vec::new(), &*shared, &slot)) {
             let why =
-                format!("cannot start a thread: {error}; let the process have more threads, or close connections");
+                format!("cannot start a thread: {error}; help: raise the thread limit, or close some connections");
             let _ = turn_away(&stream, &**service, why);
         }
     }

@@ -283,7 +283,7 @@ impl<'a> XmlReader<'a> {
         let kind = kind.ok_or_else(|| format!("expected </value>, got {}", shorten(self.rest)))?;
         let value = match kind {
             "array" | "struct" if depth == MAX_DEPTH => {
-                return Err(format!("expected at most {MAX_DEPTH} arrays and structs in one another"));
+                return Err(format!("expected at most {MAX_DEPTH} nested arrays and structs"));
             }
             "array" => Value::List(self.items(depth + 1)?),
             "struct" => Value::Struct(self.members(depth + 1)?),
@@ -319,15 +319,15 @@ impl<'a> XmlReader<'a> {
     fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
         while self.empty.is_none() {
-            let (plain, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("the message has no end")?);
+            let (plain, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("unexpected end of the message")?);
             text.push_str(plain);
             self.rest = rest;
             if let Some(section) = rest.strip_prefix("<![CDATA[") {
-                let (inside, rest) = section.split_once("]]>").ok_or("a CDATA section has no end")?;
+                let (inside, rest) = section.split_once("]]>").ok_or("unterminated CDATA section")?;
                 text.push_str(inside);
                 self.rest = rest;
             } else if let Some(comment) = rest.strip_prefix("<!--") {
-                self.rest = comment.split_once("-->").ok_or("a comment has no end")?.1;
+                self.rest = comment.split_once("-->").ok_or("unterminated comment")?.1;
             } else if let Some(name) = rest.strip_prefix('&') {
                 let (name, after) = name.split_once(';').unwrap_or((name, ""));
                 let wrong = || format!("expected a reference like &amp; or &#38;, got {}", shorten(rest));
@@ -477,8 +477,8 @@ mod tests {
             ("<value>&#xD800;</value>", "a reference"),
             ("<value>&#+5;</value>", "a reference"),
             ("<value>&#;</value>", "a reference"),
-            ("<value><![CDATA[x]]</value>", "no end"),
-            ("<value><!-- x</value>", "no end"),
+            ("<value><![CDATA[x]]</value>", "unterminated CDATA"),
+            ("<value><!-- x</value>", "unterminated comment"),
             ("<value/><value/>", "expected </param>"),
         ] {
             let refused = read(value).expect_err(value);

@@ -43,7 +43,7 @@ pub fn start<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<JoinHandle<T>, String> {
     let started = thread::Builder::new().name(name.to_owned()).stack_size(stack).spawn(work);
-    started.map_err(|error| format!("cannot start a thread: {error}; let the process have more threads or memory"))
+    started.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
 /// Ends the process, with exit code 0, when standard input closes. So the node does not outlive the program that

@@ -16,7 +16,7 @@ fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
         ("see 1: LEADER STATE", None),
         ("see 1: t1 LEADER STATE candidate -> leader", None),
         ("see node_1: LEADER STATE candidate -> leader: ", None),
-        ("see 1,2 3: HEARTBEAT received", Some("node_1 has printed no such line; the nearest is: ")),
+        ("see 1,2 3: HEARTBEAT received", Some("node_1 logged no matching line; closest line: ")),
         ("see 2, 3: HEARTBEAT received node_1", None),
         ("see LEADER", None),
         ("see 2: APPEND \"x: y\" from leader node_1", None),
@@ -26,16 +26,16 @@ fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
         ("see 1: REPLICATED \"x: y\"", None),
         ("see 1: REPLICATED 2@1 node_2", None),
         ("see client: append \"x: y\" ok 2@1", None),
-        ("see client: redirect", Some("no such line came")),
+        ("see client: redirect", Some("no matching line")),
         ("never 2 3: LEADER", None),
-        ("never LEADER", Some("this line came: ")),
+        ("never LEADER", Some("found a matching line: ")),
         ("never 1: COMMIT 2@2", None),
         // node_2 is still at t0 when it grants the pre-vote for t1.
         ("see 2: t0 VOTE pre-vote granted node_1 t1", None),
         ("never node_2 t3", None),
         ("see 2: t0 FOLLOWER", None),
-        ("see 2: t1 VOTE pre-vote granted", Some("node_2 has printed no such line; the nearest is: ")),
-        ("see 1: TRUNCATE \"x: y\"", Some("node_1 has printed no such line; the nearest is: ")),
+        ("see 2: t1 VOTE pre-vote granted", Some("node_2 logged no matching line; closest line: ")),
+        ("see 1: TRUNCATE \"x: y\"", Some("node_1 logged no matching line; closest line: ")),
     ] {
         match (wrong(&format!("{STORY}{claim}")), why) {
             (None, None) => {}
@@ -49,27 +49,27 @@ fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
 #[test]
 fn a_claim_that_no_line_can_ever_have_is_an_error() {
     for (claim, why) in [
-        ("see", "expected words that a node prints"),
-        ("never COMIT \"x: y\"", "COMIT is no word of a claim; did you mean COMMIT?"),
-        ("never commit \"x: y\"", "commit is no word of a claim; did you mean COMMIT?"),
-        ("never COMMIT \"x y\"", "no line above has the string \"x y\"; did you mean \"x: y\"?"),
-        ("never COMMIT \"zebra\"", "no line above has the string \"zebra\"; append it first"),
-        ("never STATE LEADER", "in this order; the nearest is like: node_1 t1 LEADER STATE leader -> leader"),
+        ("see", "expected words from a log line"),
+        ("never COMIT \"x: y\"", "COMIT is not allowed in a claim; did you mean COMMIT?"),
+        ("never commit \"x: y\"", "commit is not allowed in a claim; did you mean COMMIT?"),
+        ("never COMMIT \"x y\"", "the string \"x y\" does not appear earlier in the story; did you mean \"x: y\"?"),
+        ("never COMMIT \"zebra\"", "the string \"zebra\" does not appear earlier in the story; append it first"),
+        ("never STATE LEADER", "in this order; closest format: node_1 t1 LEADER STATE leader -> leader"),
         ("never VOTE \"x: y\"", "in this order"),
         ("never PEER granted", "in this order"),
-        ("never client: COMMIT", "COMMIT is no word of a claim"),
+        ("never client: COMMIT", "COMMIT is not allowed in a claim"),
         ("see 4: LEADER", "expected a node, 1 to 3, got \"4\""),
-        ("see 1 LEADER", "1 is no word of a claim; a node stands before a colon"),
-        ("see 1: sum=1f3c09aa", "leave it out"),
+        ("see 1 LEADER", "1 is not allowed in a claim; write a node before a colon"),
+        ("see 1: sum=1f3c09aa", "remove it"),
         ("see 1: COMMIT \"x: y", "the string"),
-        ("never LEADER t1", "in this order; the nearest is like: node_1 t1 LEADER"),
+        ("never LEADER t1", "in this order; closest format: node_1 t1 LEADER"),
         ("never LEADER node_1", "in this order"),
         ("never client: ok \"x: y\"", "in this order"),
         ("never client: \"x: y\" append", "in this order"),
         ("never PEER node_9 lost", "expected a node, 1 to 3, got \"node_9\""),
         ("never client: redirect node_7", "expected a node, 1 to 3"),
         ("never COMMIT x: y", "write strings in quotation marks: \"x: y\""),
-        ("never 2: leader", "for the role of the node itself write LEADER"),
+        ("never 2: leader", "write LEADER in upper case for the node's own role"),
     ] {
         let said = wrong(&format!("{STORY}{claim}")).unwrap_or_default();
         assert!(said.starts_with("line 6, ") && said.contains(why), "{claim}: {said}");
@@ -128,7 +128,7 @@ fn a_string_is_found_in_the_middle_of_a_line() {
                  crash 1 2 3\nrestart 1 2 3\ntimer 3\ndeliver\n";
     // The line also names 5@2, the entry that the leader has there.
     let other = wrong(&format!("{begin}see 1: TRUNCATE 5@2")).unwrap_or_default();
-    assert!(other.contains("node_1 has printed no such line"), "{other}");
+    assert!(other.contains("node_1 logged no matching line"), "{other}");
     let run = story(&format!(
         "{begin}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
     ));

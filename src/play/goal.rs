@@ -124,15 +124,18 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_goal_is_an_error_with_a_cure() {
+    fn a_wrong_goal_is_an_error_with_a_fix() {
         for (text, why) in [
-            ("goal 6", "expected what the reader must see: goal see 3: LEADER"),
-            ("goal never LEADER", "expected what the reader must see"),
+            ("goal 6", "expected a claim after goal, like: goal see 3: LEADER"),
+            ("goal never LEADER", "expected a claim after goal"),
             ("goal six see LEADER", "expected a number of moves before see, got \"six\""),
             ("goal see judge: Election Safty", "did you mean election-safety?"),
-            ("goal see judge: x", "there are one-vote, "),
+            ("goal see judge: x", "expected one of one-vote, "),
             ("goal see 1: LEEDER", "did you mean LEADER?"),
-            ("goal 6 see LEADER\ntimer 1\nsnapshot 1", "the goal counts moves, and a snapshot is none"),
+            (
+                "goal 6 see LEADER\ntimer 1\nsnapshot 1",
+                "snapshot is not allowed after a goal, because it is not a move",
+            ),
             (&"goal see LEADER\n".repeat(6), "a story has at most 5 goals"),
         ] {
             let wrong = story(&format!("lab 3\n{text}")).wrong.unwrap_or_default();

@@ -78,9 +78,9 @@ impl<C: ReadClaim> Instruction<C> {
             .filter(|word| !word.is_empty())
             .collect();
         Ok(match command {
-            "lab" if members.0 > 0 => return Err("a story has one lab".to_string()),
+            "lab" if members.0 > 0 => return Err("a story can have only one lab command".to_string()),
             "lab" => lab(&words)?,
-            _ if members.0 == 0 => return Err("a story begins with its nodes, for instance: lab 3".to_string()),
+            _ if members.0 == 0 => return Err("a story must start with a lab command, like: lab 3".to_string()),
             "timer" => Instruction::Timer(members.one_node(&words)?),
             "run" => {
                 let mut tokens = Tokens::new(rest.trim());
@@ -123,8 +123,8 @@ impl<C: ReadClaim> Instruction<C> {
                 known.extend(["append-to"]);
                 known.dedup();
                 return Err(match nearest(&command.to_lowercase(), known.iter().copied()) {
-                    Some(meant) => format!("no such command; did you mean {meant}?"),
-                    None => format!("no such command; there are {}", known.join(", ")),
+                    Some(meant) => format!("unknown command; did you mean {meant}?"),
+                    None => format!("unknown command; expected one of {}", known.join(", ")),
                 });
             }
         })
@@ -167,13 +167,13 @@ fn for_students<C>(command: &str, words: &[&str], members: Members) -> Result<In
         [node, "refuses"] if command == "play" => Ok(Instruction::Play(members.node(node)?, Manner::Refuses)),
         [node, "full"] if command == "play" => Ok(Instruction::Play(members.node(node)?, Manner::Full)),
         _ if command == "vote" => Err("expected a node, a term and a candidate: vote 1 5 2".to_string()),
-        _ => Err("expected a node and what it does: play 2 votes, play 2 refuses, play 2 full".to_string()),
+        _ => Err("expected a node and its behaviour: play 2 votes, play 2 refuses, play 2 full".to_string()),
     }
 }
 
 /// `6 see 3: LEADER`, `see 3: LEADER`
 fn goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, String> {
-    let (fewest, claim) = text.split_once("see ").ok_or("expected what the reader must see: goal see 3: LEADER")?;
+    let (fewest, claim) = text.split_once("see ").ok_or("expected a claim after goal, like: goal see 3: LEADER")?;
     let fewest = match fewest.trim() {
         "" => None,
         word => Some(number(word).ok_or_else(|| format!("expected a number of moves before see, got {word:?}"))?),
@@ -185,7 +185,7 @@ fn goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, St
 fn lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
     let (size, settings) = words.split_first().ok_or("expected a number of nodes: lab 3")?;
     let size = size.parse().ok().filter(|size| (1..=MAX_CLUSTER_SIZE).contains(size));
-    let size = size.ok_or_else(|| format!("a lab has 1 to {MAX_CLUSTER_SIZE} nodes"))?;
+    let size = size.ok_or_else(|| format!("a lab must have 1 to {MAX_CLUSTER_SIZE} nodes"))?;
     let (mut pre_vote, mut bug) = (None, None);
     for setting in settings {
         match (*setting, setting.strip_prefix("bug=")) {
@@ -193,7 +193,7 @@ fn lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
             ("pre-vote=on", _) => pre_vote = Some(true),
             (_, Some(number)) => {
                 let found = number.parse().ok().and_then(|number: usize| Bug::ALL.get(number.wrapping_sub(1)));
-                bug = Some(*found.ok_or_else(|| format!("the bugs are bug=1 to bug={}", Bug::ALL.len()))?);
+                bug = Some(*found.ok_or_else(|| format!("expected bug=1 to bug={}", Bug::ALL.len()))?);
             }
             _ => return Err(format!("expected pre-vote=off or bug=1, got {setting:?}")),
         }

@@ -12,9 +12,9 @@ pub fn promise(name: &str) -> Result<Property, String> {
     let all = || Property::ALL.into_iter();
     all().find(|promise| promise.short() == name).ok_or_else(|| {
         match nearest(&name.to_lowercase(), all().map(Property::short)) {
-            Some(meant) => format!("the judge knows no {name:?}; did you mean {meant}?"),
+            Some(meant) => format!("unknown property {name:?}; did you mean {meant}?"),
             None => format!(
-                "the judge knows no {name:?}; there are {}",
+                "unknown property {name:?}; expected one of {}",
                 all().map(Property::short).collect::<Vec<_>>().join(", ")
             ),
         }

@@ -21,7 +21,7 @@ pub fn select(pending: &[impl Pending], links: &[Direction], place: Option<usize
         Some(place) => on_links.skip(place.wrapping_sub(1)).take(1).collect(),
         None => on_links.collect(),
     };
-    if selected.is_empty() { Err("no such message is under way".to_string()) } else { Ok(selected) }
+    if selected.is_empty() { Err("no such message is in flight".to_string()) } else { Ok(selected) }
 }
 
 /// Removes the messages that [`select`] finds, and returns them in the order in which they were sent.

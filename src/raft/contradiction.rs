@@ -82,9 +82,9 @@ impl Raft {
     /// How the leader's log differs from this one at `theirs`, in words. Term 0: it ends before that index.
     pub(super) fn difference(&self, theirs: EntryId) -> String {
         match self.log.id(theirs.index).unwrap_or(self.log.base()) {
-            mine if theirs.term == 0 => format!("{mine} is committed here, and its log ends before that"),
-            mine if mine == theirs => format!("both have {mine}, with different strings up to there"),
-            mine => format!("{mine} is committed here, and it has {theirs}"),
+            mine if theirs.term == 0 => format!("{mine} is committed here, but the leader's log ends earlier"),
+            mine if mine == theirs => format!("both have {mine}, but with different strings before it"),
+            mine => format!("{mine} is committed here, but the leader has {theirs}"),
         }
     }
 
@@ -94,8 +94,8 @@ impl Raft {
     pub(super) fn refuse_log(&mut self, leader: NodeId, theirs: EntryId, difference: &str) {
         if self.contradiction.replace(theirs.index).is_none() {
             self.error(format!(
-                "leader {leader} has another log: {difference}. This node keeps its data and accepts no entries. Do not \
-                 delete its data: see \"Copies of a running cluster\" in client/data.md"
+                "leader {leader} has a conflicting log: {difference}. This node keeps its data and accepts no \
+                 entries. Do not delete its data; see \"Copies of a running cluster\" in client/data.md"
             ));
         }
         if self.config.rules.compares_contents()

@@ -43,7 +43,8 @@ impl Raft {
     /// A new term, a vote for itself, and a request to all others (§5.2).
     fn start_election(&mut self, why: Reason) {
         if self.current_term() >= MAX_NUMBER {
-            return self.error(format!("t{} is the last term there is: start a new cluster", self.current_term()));
+            return self
+                .error(format!("t{} is the highest possible term; help: start a new cluster", self.current_term()));
         }
         self.set_term_and_vote(self.current_term() + 1, Some(self.config.id));
         self.change_role(State::Candidate(Tally::new(self.config.id, self.now)), why);

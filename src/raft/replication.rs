@@ -49,7 +49,7 @@ impl Raft {
             Some(leader) if leader == from => {}
             Some(leader) => {
                 let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
-                self.error(format!("{from} claims to lead t{term}, which {leader} leads"));
+                self.error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
                 return false;
             }
             None => self.become_follower(Some(from), Reason::Leads { leader: from, term }),
@@ -166,7 +166,8 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         if index > last || round > asked {
             return self.error(format!(
-                "{from} acknowledges index {index} and round {round}, but the log ends at {last} and the rounds at {asked}"
+                "{from} acknowledges index {index} and round {round}, but the last index is {last} and the last \
+                 round is {asked}"
             ));
         }
         progress.answered(self.now, round);
@@ -191,7 +192,7 @@ impl Raft {
         let asked = leader.round;
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         if round > asked {
-            return self.error(format!("{from} answers round {round}, but the rounds end at {asked}"));
+            return self.error(format!("{from} answers round {round}, but the last round is {asked}"));
         }
         progress.answered(self.now, round);
         if conflict.index() > prev.index {
@@ -226,8 +227,8 @@ impl Raft {
         }
         if let Some(id) = lost {
             self.error(format!(
-                "{from} has acknowledged {id} and has it no longer: its disk has lost what was synced; it gets it \
-                 again, but do not trust that disk"
+                "{from} acknowledged {id} but no longer has it: its disk lost synced data. Sending it again; do not \
+                 trust that disk"
             ));
         }
     }

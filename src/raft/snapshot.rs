@@ -43,7 +43,7 @@ impl Raft {
         }
         if meta.last.term > self.current_term() || offset.saturating_add(data.len() as u64) > meta.bytes {
             return self.error(format!(
-                "install-snapshot from {from}: a piece that cannot belong to the snapshot through {}; ignored",
+                "install-snapshot from {from}: invalid chunk for the snapshot through {}; ignored",
                 meta.last
             ));
         }
@@ -111,7 +111,7 @@ impl Raft {
             // The leader sends it again, and verifies its own file. Until that helps, the same snapshot may fail many
             // times.
             if self.broken.replace(meta) != Some(meta) {
-                self.error(format!("the snapshot through {} is thrown away: {why}; it is asked for again", meta.last));
+                self.error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
             }
             self.report_taken(meta, 0);
         }
@@ -130,7 +130,7 @@ impl Raft {
         }
         if !goes_on && self.config.rules.compares_contents() {
             self.broken = Some(meta);
-            let difference = format!("its snapshot through {} lacks what is committed here", meta.last);
+            let difference = format!("its snapshot through {} lacks entries that are committed here", meta.last);
             return self.refuse_log(from, meta.last, &difference);
         }
         let SnapshotMeta { last, sum, bytes, .. } = meta;

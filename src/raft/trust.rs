@@ -35,13 +35,13 @@ impl Raft {
     pub(super) fn admit(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
-            return self.error(format!("message from {from}, which is no other member of this cluster: ignored"));
+            return self.error(format!("message from {from}, which is not a peer in this cluster; ignored"));
         }
         let trusted = self.check_sender(hello, Some(&message));
         let Some(message) = self.config.rules.heeds(message, trusted) else { return };
         if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
             return self.error(format!(
-                "{from} says that it is at t{}, which no election reaches from t{}: ignored; stop what runs there",
+                "{from} reports t{}, which is impossibly far ahead of t{}; ignored. Stop whatever sends it",
                 message.term,
                 self.current_term()
             ));

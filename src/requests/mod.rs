@@ -103,8 +103,8 @@ impl<C> Requests<C> {
     pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
         let waiting = self.waiting.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
         let text = match waiting.request.is_read() {
-            true => "no majority has confirmed that this node leads: the read was not answered, nothing is changed",
-            false => "no majority has taken it yet: it may still be committed, or never",
+            true => "no majority confirmed that this node is still the leader; the read failed",
+            false => "not yet replicated to a majority; the write may still be committed",
         };
         Some(waiting.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
     }
@@ -118,12 +118,12 @@ impl<C> Requests<C> {
             Applied::Repeated(id) => ("again", Answer::Appended(id)),
             Applied::Full { .. } => ("refused", Answer::error(ErrorCode::Full, &why())),
             Applied::Gap { expected } => {
-                let text = "a session's numbers are applied in order, none left out";
+                let text = "a session's requests must be numbered without gaps";
                 ("refused", Answer::error(ErrorCode::SessionGap { expected }, text))
             }
             Applied::Expired => ("refused", Answer::error(ErrorCode::SessionExpired, &why())),
             Applied::Forgotten => ("refused", Answer::error(ErrorCode::SessionForgotten, &why())),
-            Applied::Noop => ("refused", Answer::error(ErrorCode::BadRequest, "a no-op is no request")),
+            Applied::Noop => ("refused", Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request")),
         };
         Some(waiting.respond(answer, Some(format!("{outcome}: {applied}"))))
     }
@@ -144,27 +144,26 @@ impl<C> Requests<C> {
                 (format!("redirected to {leader}"), Answer::Redirect { leader, address })
             }
             Refusal::NoLeader => {
-                let text = "no leader is known, an election may be under way; try again in a moment";
+                let text = "no leader is known; an election may be in progress, try again shortly";
                 ("refused: no leader is known".to_string(), Answer::error(ErrorCode::NoLeader, text))
             }
             Refusal::Busy => {
-                let waits = if waiting.request.is_read() {
-                    "too many reads wait already"
-                } else {
-                    "too much waits to be committed"
-                };
-                let text = format!("{waits}; nothing was done: try again later");
+                let waits =
+                    if waiting.request.is_read() { "too many pending reads" } else { "too many uncommitted entries" };
+                let text = format!("{waits}; the request was rejected, try again later");
                 (format!("refused: {waits}"), Answer::error(ErrorCode::Busy, &text))
             }
             Refusal::NotRefused { node } => {
-                let why =
-                    format!("{node} is trusted with the disk that it has, or has not come back yet: start it first");
+                let why = format!(
+                    "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \
+                     first"
+                );
                 let is_member = node.0 <= self.cluster.size();
                 refused(ErrorCode::NotRefused, if is_member { why } else { self.cluster.no_member(node) })
             }
             Refusal::CannotReadmit { why } => refused(ErrorCode::CannotReadmit, why),
             Refusal::Unknown { id } => {
-                let why = "leadership was lost before it was committed: it may still be committed, or never";
+                let why = "leadership was lost before the commit; the write may still be committed";
                 let outcome = format!("answered unknown: leadership was lost before {id} was committed");
                 (outcome, Answer::Unknown { id, why: why.to_string() })
             }

@@ -144,7 +144,7 @@ impl<C> Endpoints<C> {
                 match leader {
                     Some(leader) if leader == node => {}
                     Some(leader) => endpoint.problem = Some(format!("says that {leader} is the leader").into()),
-                    None => endpoint.problem = Some(format!("knows no leader, is {role} in term {term}").into()),
+                    None => endpoint.problem = Some(format!("is {role} in term {term}, and knows no leader").into()),
                 }
                 endpoint.knows_disk &= !probe.asks_disk || probed.syncing.is_some();
                 endpoint.longest_sync = endpoint.longest_sync.max(probed.syncing.unwrap_or_default());

@@ -138,7 +138,7 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
                 let next = || rest.next_if(|value| !value.starts_with("--")).cloned();
                 let (name, value) = flags::read(known, other, next, unknown)?;
                 if given.insert(name, Given { name, value }).is_some() {
-                    return Err(format!("{name} is given twice; once is enough"));
+                    return Err(format!("{name} is given twice"));
                 }
             }
         }
@@ -165,7 +165,7 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
 fn unknown(name: &str) -> String {
     let all: Vec<&str> = SETTINGS.iter().map(|setting| setting.flag).collect();
     let what = if name.starts_with('-') { "flag" } else { "word" };
-    format!("unknown {what} {}; allowed are {}, --help, --version", shown(name), all.join(", "))
+    format!("unknown {what} {}; expected one of {}, --help, --version", shown(name), all.join(", "))
 }
 
 /// The value of a setting, and the name under which it was given: the flag or the variable.
@@ -226,8 +226,8 @@ fn check(given: &Values, no_color: bool, stop_with_stdin: bool) -> Result<Settin
         given.read("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
     if heartbeat * 2 >= low {
         return Err(format!(
-            "{}: twice the heartbeat interval must be less than the lower bound of {}, got {heartbeat} ms and {low} ms: \
-             one lost heartbeat must not start an election",
+            "{}: the heartbeat interval must be less than half of the lower bound of {}, got {heartbeat} ms and \
+             {low} ms; otherwise one lost heartbeat would start an election",
             given.name("--heartbeat-interval-ms"),
             given.name("--election-timeout-ms")
         ));
@@ -254,7 +254,7 @@ fn cluster(given: &Values) -> Result<Cluster, String> {
     let cluster = given.given("--peers", Cluster::parse_numbered)?.unwrap_or(by_size);
     if given.0.contains_key("--cluster-size") && cluster.size() != size {
         return Err(format!(
-            "{}: expected {size} members, as {} says, got {}; leave one of the two out",
+            "{}: expected {size} members to match {}, got {}; set only one of the two",
             given.name("--peers"),
             given.name("--cluster-size"),
             cluster.size()

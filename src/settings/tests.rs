@@ -60,12 +60,12 @@ fn settings_must_fit_together() {
         (&["--id", "--peers"], "--id needs a value: --id N"),
         (
             &["1", "--cluster-size=3", "--peers=1=a:1"],
-            "--peers: expected 3 members, as --cluster-size says, got 1; leave one of the two out",
+            "--peers: expected 3 members to match --cluster-size, got 1; set only one of the two",
         ),
         (
             &["1", "--heartbeat-interval-ms=3000"],
-            "--heartbeat-interval-ms: twice the heartbeat interval must be less than the lower bound of \
-             --election-timeout-ms, got 3000 ms and 6000 ms: one lost heartbeat must not start an election",
+            "--heartbeat-interval-ms: the heartbeat interval must be less than half of the lower bound of \
+             --election-timeout-ms, got 3000 ms and 6000 ms; otherwise one lost heartbeat would start an election",
         ),
         (&["1", "--data-dir="], "--data-dir: expected a directory, got \"\""),
         (

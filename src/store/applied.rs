@@ -33,29 +33,31 @@ impl fmt::Display for Applied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Applied::Ok(id) => write!(f, "applied as {id}"),
-            Applied::Repeated(id) => write!(f, "applied already, as {id}"),
+            Applied::Repeated(id) => write!(f, "already applied as {id}"),
             Applied::Noop => f.write_str("no-op"),
             Applied::Readmitted(id) => write!(f, "readmitted by {id}"),
             Applied::Full { id } => write!(
                 f,
-                "refused by {id}: a list has at most {MAX_LIST_VALUES} strings and {MAX_LIST_BYTES} bytes of text; there are \
-                 at most {MAX_KEYS} keys, and all their lists take at most {MAX_KEPT_BYTES} bytes, {VALUE_BYTES} per string \
-                 besides its text; nothing was changed: replace this list, or that of another key, with a shorter one"
+                "refused by {id}: a limit is reached, and nothing was changed. Limits: {MAX_LIST_VALUES} strings \
+                 and {MAX_LIST_BYTES} bytes per list; {MAX_KEYS} keys; {MAX_KEPT_BYTES} bytes in all lists, \
+                 counting {VALUE_BYTES} extra per string; help: replace a list with a shorter one"
             ),
             Applied::Gap { expected } => {
                 write!(
                     f,
-                    "expected {expected}: a session's numbers are applied in order, none left out; send {expected} first"
+                    "expected {expected}: a session's requests must be numbered without gaps; send {expected} first"
                 )
             }
             Applied::Expired => write!(
                 f,
-                "the session is not known (more than {MAX_SESSIONS} others were used since, or it belongs to another log), so it \
-                 is unknown whether this was applied before; it was not applied now: look at the log, then open a new session"
+                "unknown session (it expired after {MAX_SESSIONS} newer ones, or belongs to another cluster). The \
+                 write was not applied now, but may have been applied earlier; help: check the log, then open a new \
+                 session"
             ),
             Applied::Forgotten => write!(
                 f,
-                "applied before, but only a session's last {SESSION_ANSWERS} places are kept; it was not applied again"
+                "already applied, so not applied again; its index is unknown, because only a session's last \
+                 {SESSION_ANSWERS} answers are kept"
             ),
         }
     }

@@ -57,7 +57,7 @@ impl Restore {
         let (count, bytes) = if id == before { self.group } else { (0, 0) };
         self.group = (count + 1, bytes + text.len());
         if self.group.0 > MAX_VALUES || self.group.1 > MAX_TEXT_BYTES {
-            return Err(format!("entry {id} brings more than {MAX_VALUES} strings or {MAX_TEXT_BYTES} bytes"));
+            return Err(format!("entry {id} has more than {MAX_VALUES} strings or {MAX_TEXT_BYTES} bytes"));
         }
         self.store.strings.push(id, text);
         Ok(())
@@ -67,10 +67,10 @@ impl Restore {
     pub fn key(&mut self, key: Arc<str>, changed: EntryId) -> Result<(), String> {
         self.happened(changed)?;
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
-            return Err(format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one {}", key.len()));
+            return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
         }
         if &*key == LOG_KEY {
-            return Err(format!("the key {LOG_KEY:?} is the lab's log, not a list of its own"));
+            return Err(format!("the key {LOG_KEY:?} is reserved for the log"));
         }
         if self.store.lists.keys().next_back().is_some_and(|before| *before >= key) {
             return Err(format!("the key {key:?} is out of order"));

@@ -202,7 +202,7 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
     })?;
     if (lines, crc) != (reader.lines, reader.crc_before) {
         let (counted, sum) = (reader.lines, reader.crc_before);
-        return reader.checked(Err(format!("it is the line {counted}, and the CRC-32 of all before it is {sum:08x}")));
+        return reader.checked(Err(format!("expected {counted} lines and the CRC-32 {sum:08x}")));
     }
     reader.nothing_left()?;
     let Header { last, sum, .. } = header;
@@ -242,9 +242,9 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         match self.line.pop_if(|byte| *byte == b'\n') {
             Some(_) => Ok(()),
             None if self.line.len() >= MAX_LINE_BYTES => {
-                self.checked(Err(format!("it is longer than {MAX_LINE_BYTES} bytes")))
+                self.checked(Err(format!("the line is longer than {MAX_LINE_BYTES} bytes")))
             }
-            None => self.checked(Err("it is cut off".to_owned())),
+            None => self.checked(Err("unexpected end of the file".to_owned())),
         }
     }
 
@@ -257,7 +257,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         if self.input.fill_buf().map_err(SnapshotError::Io)?.is_empty() {
             return Ok(());
         }
-        Err(SnapshotError::Wrong { line: self.lines + 1, why: "something follows the last line".to_owned() })
+        Err(SnapshotError::Wrong { line: self.lines + 1, why: "unexpected data after the last line".to_owned() })
     }
 }
 
@@ -278,11 +278,11 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
     let version = tokens.word("the version")?;
     if version != VERSION {
         // `disk/format.rs` upgrades what is on the disk, so a snapshot of another version comes from the leader.
-        let cure = match version {
-            "1" => "the leader runs an earlier version of the program: update it",
-            _ => "the leader runs a later version of the program: update this node",
+        let help = match version {
+            "1" => "the leader runs an older version; upgrade it",
+            _ => "the leader runs a newer version; upgrade this node",
         };
-        return Err(tokens.error(format_args!("it has format {version}, not {VERSION}; {cure}")));
+        return Err(tokens.error(format_args!("expected format {VERSION}, got {version}; {help}")));
     }
     Ok(Header {
         last: tokens.field("last=")?,

@@ -278,7 +278,7 @@ fn what_no_entries_can_have_brought_is_refused() {
         (
             "snapshot 2",
             "snapshot 1",
-            "line 1 of the snapshot: it has format 1, not 2; the leader runs an earlier version of the program: update it",
+            "line 1 of the snapshot: expected format 2, got 1; the leader runs an older version; upgrade it",
         ),
         ("last=12@4", "last=0@4", "line 1 of the snapshot: last= expected"),
         ("evicted=0", "evicted=13", "line 1 of the snapshot: sessions used at 13"),
@@ -296,8 +296,8 @@ fn what_no_entries_can_have_brought_is_refused() {
         ("string 2@1", "string 2@3", "a string of 3@1 after one of 2@3"),
         ("key \"b\"", "key \"a\"", "line 11 of the snapshot: the key \"a\" is out of order"),
         ("key \"b\"", "key \"A\"", "the key \"A\" is out of order"),
-        ("key \"b\"", "key \"\"", "a key has 1 to 256 bytes, this one 0"),
-        ("key \"b\"", "key \"log\"", "lab's log"),
+        ("key \"b\"", "key \"\"", "a key must have 1 to 256 bytes, got 0"),
+        ("key \"b\"", "key \"log\"", "reserved for the log"),
         ("changed=7@3", "changed=0@0", "0@0 in a snapshot"),
         ("changed=7@3", "changed=13@4", "13@4 in a snapshot"),
         (" last=2 used=12 2@1 7@3", " last=0 used=12", "has 0 answers"),
@@ -349,10 +349,10 @@ fn the_longest_lines_and_lists() {
     assert_eq!(why, "line 2 of the snapshot: the string has 65537 bytes, at most 65536 are allowed");
     let endless = text.replacen("string 1@1 \"", &format!("string 1@1 \"{}", "x".repeat(MAX_LINE_BYTES)), 1);
     let why = read_all(endless.as_bytes()).err().unwrap_or_default();
-    assert_eq!(why, "line 2 of the snapshot: it is longer than 1048576 bytes");
+    assert_eq!(why, "line 2 of the snapshot: the line is longer than 1048576 bytes");
     let group = text.replacen("string 1@1 ", "string 2@1 ", 1);
     let why = read_all(sealed(&group).as_bytes()).err().unwrap_or_default();
-    assert!(why.contains("entry 2@1 brings more than 1024 strings or 65536 bytes"), "{why}");
+    assert!(why.contains("entry 2@1 has more than 1024 strings or 65536 bytes"), "{why}");
 
     let list = |values: usize, value: &str| {
         let mut text = format!(

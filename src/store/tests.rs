@@ -145,7 +145,7 @@ fn refusals_are_explained() {
     assert!(Applied::Forgotten.to_string().contains("not applied again"));
     let full = Applied::Full { id: EntryId::new(3, 1) }.to_string();
     assert!(full.starts_with("refused by 3@1") && full.contains("nothing was changed"), "{full}");
-    assert_eq!(Applied::Repeated(EntryId::new(3, 1)).to_string(), "applied already, as 3@1");
+    assert_eq!(Applied::Repeated(EntryId::new(3, 1)).to_string(), "already applied as 3@1");
 }
 
 fn owned(texts: &[&str]) -> Vec<String> {

@@ -5,7 +5,7 @@
 //! is part of what is replicated, as a configuration is (thesis §4.1): the no-op that opens a term names the disks that
 //! the leader knows and no entry before it has named. A node that is named is trusted with that disk alone.
 //!
-//! The cure for a lost disk is an entry, Readmit, committed by a majority without that node. That majority holds
+//! The fix for a lost disk is an entry, Readmit, committed by a majority without that node. That majority holds
 //! everything that was ever committed, and no candidate without the entry can win any more. As long as the entry is not
 //! committed, a node that has it trusts neither the lost disk nor the new one: the lost one may be put back. From its
 //! commit on the new one is trusted, its votes in later terms only.
@@ -129,13 +129,14 @@ impl Trust {
             return None;
         }
         if !self.rules.believes_refusal(self.identity.cluster.is_some()) {
-            let text = format!("{by} does not trust this node's disk: it knows disk {disk}; that may pass");
+            let text = format!("{by} does not trust this node's disk, and expects disk {disk}; this may be temporary");
             return Some((text, false));
         }
         self.refused_by.insert(by);
         let text = format!(
-            "{by} knows this node with disk {disk}, but this is disk {own}: this node neither votes nor stands for \
-             election. Give it its old data directory back; or, if a majority has kept its disks: client readmit {node} (with Docker: docker exec lab client readmit {node})"
+            "{by} expects this node to have disk {disk}, but it has disk {own}, so it neither votes nor starts \
+             elections; help: restore its old data directory or, if a majority still has its disks, run `client \
+             readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
         );
         Some((text, true))
     }
@@ -190,14 +191,14 @@ impl Trust {
         let stranger = self.strangers.get(&node);
         let why = stranger.and_then(|hello| self.distrust(hello, 0, log));
         match (self.lost_majority(log), stranger.zip(why)) {
-            (Some(why), _) => Readmission::Cannot(format!("{node} is not readmitted: {why}")),
+            (Some(why), _) => Readmission::Cannot(format!("cannot readmit {node}: {why}")),
             _ if !leads => Readmission::AskLeader,
             _ if let Some(other) = self.being_readmitted(log) => Readmission::Cannot(format!(
-                "{other} is being readmitted already, one node at a time: wait until a majority without it commits that"
+                "{other} is already being readmitted; wait until a majority of the other nodes has committed that"
             )),
             (_, None) => Readmission::NotRefused,
             (_, Some((_, Distrust::OtherCluster))) => Readmission::Cannot(format!(
-                "{node} has a data directory of another cluster: start it with its own, or an empty one"
+                "{node} has the data directory of another cluster; start it with its own directory or an empty one"
             )),
             (_, Some((stranger, _))) => Readmission::With(stranger.disk.id),
         }
@@ -239,13 +240,13 @@ impl Trust {
 
     fn complaint(&self, from: &Hello, why: Distrust, log: &DiskEntries) -> String {
         let (node, disk) = (from.node, from.disk.id);
-        let unknown = format!("{node} came with disk {disk}, which is not the one that the log names for it");
+        let unknown = format!("{node} connected with unknown disk {disk}");
         match (why, self.lost_majority(log)) {
             (Distrust::OtherCluster, _) => from.other_cluster(&self.hello()).unwrap_or_default(),
             (_, Some(lost)) => format!("{unknown}: ignored; {lost}"),
             _ => format!(
-                "{unknown}: it has forgotten its votes and its entries, so it is ignored. Give it its old data directory \
-                 back, or readmit it: client readmit {node} (with Docker: docker exec lab client readmit {node})"
+                "{unknown} and is ignored, because it has lost its votes and entries; help: restore its old data \
+                 directory, or run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
             ),
         }
     }
@@ -259,7 +260,8 @@ impl Trust {
             let old = self.strangers.keys().filter(|node| Some(**node) != readmitted);
             let old: Vec<String> = old.map(NodeId::to_string).collect();
             format!(
-                "a majority has lost its disks: give {} its old data directory back, or start all with new ones",
+                "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with \
+                 empty ones",
                 old.join(" or ")
             )
         })

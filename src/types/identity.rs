@@ -100,8 +100,8 @@ impl Hello {
         let (theirs, ours) = (self.cluster?, own.cluster?);
         (theirs != ours).then(|| {
             format!(
-                "{} has a data directory of cluster {theirs}, {} is of cluster {ours}: start each node with its own data \
-                 directory",
+                "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its \
+                 own data directory",
                 self.node, own.node
             )
         })

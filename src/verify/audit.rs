@@ -260,7 +260,7 @@ impl Audit {
             return leading.observe(line, size, &process.connected, process.base);
         }
         let Fact::State { why, .. } = &line.fact else {
-            let why = format!("{} leads t{}, and no line shows its election", line.node, line.term);
+            let why = format!("{} leads t{}, but no line shows its election", line.node, line.term);
             return process.is_whole.then(|| alone(Property::ElectedByMajority, line, why));
         };
         self.judges(Property::ElectedByMajority);
@@ -268,7 +268,7 @@ impl Audit {
         let own = process.is_whole.then_some(process.votes.len());
         let votes = own.or(why.votes().map(|(votes, _)| votes))?;
         let why = format!(
-            "{} leads t{}, but its lines show {votes} of {size} votes; a pre-vote is none",
+            "{} leads t{}, but its lines show {votes} of {size} votes (pre-votes do not count)",
             line.node, line.term
         );
         (votes < majority(size as usize)).then(|| alone(Property::ElectedByMajority, line, why))
@@ -298,7 +298,7 @@ impl Audit {
             Fact::Compacted { last, sum, .. } => {
                 process.base = Some(last.index);
                 let early = process.committed.is_some_and(|committed| committed < last.index);
-                let why = format!("{} makes a snapshot through {last}, which it has not committed", line.node);
+                let why = format!("{} takes a snapshot through {last}, which it has not committed", line.node);
                 let early = early.then(|| alone(Property::StateMachineSafety, line, why));
                 [early, self.terms.sums_to(line, *last, *sum), self.terms.commits(line, *last)]
             }
@@ -350,7 +350,7 @@ impl Audit {
             let why = format!("{first} is removed, but {} had logged it as committed", line.node);
             return Some(against(earlier, Property::StateMachineSafety, line, why));
         }
-        let why = format!("{} removes {first} in its very term: the leader has it", line.node);
+        let why = format!("{} removes {first} in the entry's own term, although the leader has it", line.node);
         (first.term == line.term).then(|| alone(Property::LogMatching, line, why))
     }
 
@@ -407,7 +407,7 @@ fn lost(one: &KnownProcess, other: &KnownProcess) -> Option<Violation> {
         }
         // Only the leader of a later term could have had it removed.
         let end = before.end.filter(|end| end.term == start.term && end.index > last.index)?;
-        at(&before.last, format!("its log ends at {last}, but {end} of this very term was on its disk"))
+        at(&before.last, format!("its log ends at {last}, but {end} of the current term was on its disk"))
     };
     contradicts(one, other).filter(|_| contradicts(other, one).is_some())
 }

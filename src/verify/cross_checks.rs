@@ -114,8 +114,10 @@ impl CrossChecks {
             return None;
         }
         let (its, mine) = (candidate.end?, vote.end?);
-        let why =
-            format!("the log of {} ends at {its}, that of its voter {} at {mine}", vote.candidate, vote.line.node);
+        let why = format!(
+            "the log of {} ends at {its}, but the log of its voter {} ends at {mine}",
+            vote.candidate, vote.line.node
+        );
         let is_older = (its.term, its.index) < (mine.term, mine.index);
         is_older.then(|| against(&candidate.line, Property::UpToDateVote, &vote.line, why))
     }

@@ -44,7 +44,7 @@ impl Leading {
             Fact::HeartbeatSent { to } => {
                 self.owes_heartbeat = false;
                 let left_out = connected.keys().find(|peer| !to.contains(peer))?;
-                let why = format!("{} sends no heartbeat to {left_out}, to which it has a connection", line.node);
+                let why = format!("{} sends no heartbeat to {left_out}, although they are connected", line.node);
                 return wrong(Property::Heartbeats, why);
             }
             Fact::Replicated { .. } | Fact::Commit { .. } if self.owes_heartbeat => {

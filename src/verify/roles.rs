@@ -20,7 +20,7 @@ pub fn is_foreign(event: &Event) -> Option<String> {
         }
         _ => return None,
     };
-    (!roles.contains(&event.role)).then(|| format!("a {} prints no such {} line", event.role, event.fact.topic()))
+    (!roles.contains(&event.role)).then(|| format!("a {} cannot log this {} line", event.role, event.fact.topic()))
 }
 
 /// The node that the line names as the leader of its term.

@@ -298,7 +298,7 @@ pub enum Answer {
 
 /// The answer to a person's `help`.
 const HELP: &str =
-    "one request a line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
+    "one request per line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
 impl Answer {
     pub fn error(code: ErrorCode, text: &str) -> Answer {

@@ -180,7 +180,7 @@ fn an_answer_of_another_version_is_read_as_far_as_it_is_known() {
     ] {
         assert_eq!(answer_again(line).as_deref(), Some(known), "{line}");
     }
-    assert!(answer_again("help me").is_some_and(|help| help.starts_with("help one request a line: append")));
+    assert!(answer_again("help me").is_some_and(|help| help.starts_with("help one request per line: append")));
     let unknown = "error too-hot the machine needs a rest";
     let text = unknown.trim_start_matches("error ").to_string();
     assert_eq!(Answer::decode(unknown), Ok(Answer::Error { code: ErrorCode::Other, text }));

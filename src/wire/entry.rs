@@ -119,15 +119,13 @@ fn push_write(write: &Arc<KeyWrite>, out: &mut String) {
 fn read_write(tokens: &mut Tokens, kind: WriteKind) -> Result<Arc<KeyWrite>, TextError> {
     let key = read_key(tokens)?;
     if kind == WriteKind::Put && &*key == LOG_KEY {
-        return Err(tokens.error(format_args!(
-            "the list of {LOG_KEY:?} is the lab's log, which only grows: append to it, or take another key"
-        )));
+        return Err(tokens.error(format_args!("the key {LOG_KEY:?} is append-only; append to it, or use another key")));
     }
     let mut values: Vec<Arc<str>> = Vec::new();
     while tokens.begins("\"") {
         values.push(Arc::from(&*tokens.string("a string")?));
         if values.len() > MAX_VALUES {
-            return Err(tokens.error(format_args!("more than {MAX_VALUES} strings at once")));
+            return Err(tokens.error(format_args!("more than {MAX_VALUES} strings in one request")));
         }
     }
     if kind == WriteKind::Append && values.is_empty() {
@@ -145,7 +143,7 @@ fn read_write(tokens: &mut Tokens, kind: WriteKind) -> Result<Arc<KeyWrite>, Tex
 pub fn read_key(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
     let key = tokens.string("the key")?;
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
-        return Err(tokens.error(format_args!("a key has 1 to {MAX_KEY_BYTES} bytes, this one {}", key.len())));
+        return Err(tokens.error(format_args!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
     Ok(Arc::from(&*key))
 }

@@ -51,13 +51,9 @@ impl fmt::Display for LineError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LineError::Io(error) => write!(f, "{error}"),
-            LineError::Cut => {
-                f.write_str("the connection ended in the middle of a line: a line without its end is not carried out")
-            }
+            LineError::Cut => f.write_str("the connection closed before the final newline; the request was rejected"),
             LineError::TooLong(most) => write!(f, "the line is longer than {most} bytes"),
-            LineError::NoRoom => {
-                f.write_str("the long lines of other clients take all the memory there is for them: try again later")
-            }
+            LineError::NoRoom => f.write_str("too many long requests at the same time; try again later"),
             LineError::NotUtf8 { at } => write!(f, "byte {at} of the line is not UTF-8"),
             LineError::Control { byte, at } => {
                 write!(f, "byte {at} of the line is the control character {byte:#04x}: write it as an escape")

@@ -79,7 +79,7 @@ pub fn decode_hello(line: &str) -> Result<Hello, TextError> {
     let cluster = if tokens.is_empty() { None } else { Some(tokens.field("cluster=")?) };
     let since = if tokens.is_empty() { None } else { Some(tokens.field("since=")?) };
     if since == Some(EntryId::ZERO) {
-        return Err(tokens.error("since= is left out where it is 0@0"));
+        return Err(tokens.error("since=0@0 must be omitted"));
     }
     let since = since.unwrap_or(EntryId::ZERO);
     tokens.end()?;
@@ -106,7 +106,7 @@ pub fn decode(line: &str) -> Result<Message, TextError> {
 
 /// What no correct node can say.
 fn impossible(Message { term, body }: &Message) -> Option<String> {
-    let too_new = |id: EntryId| (id.term > *term).then(|| format!("{id} is of a term after the sender's, {term}"));
+    let too_new = |id: EntryId| (id.term > *term).then(|| format!("{id} is newer than the sender's term {term}"));
     match body {
         Body::PreVote { last, .. } | Body::RequestVote { last, .. } => too_new(*last),
         Body::Rejected { prev, conflict, .. } => too_new(*prev).or_else(|| too_new(id_of(*conflict))),
@@ -124,7 +124,7 @@ fn impossible(Message { term, body }: &Message) -> Option<String> {
             })
         }),
         Body::InstallSnapshot { meta: SnapshotMeta { last: EntryId::ZERO, .. }, .. }
-        | Body::SnapshotTaken { last: EntryId::ZERO, .. } => Some("a snapshot through no entry".to_owned()),
+        | Body::SnapshotTaken { last: EntryId::ZERO, .. } => Some("a snapshot without entries".to_owned()),
         Body::InstallSnapshot { meta: SnapshotMeta { last, bytes, .. }, offset, data } => {
             too_new(*last).or_else(|| {
                 let too_long = offset.saturating_add(data.len() as u64) > *bytes;

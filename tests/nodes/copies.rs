@@ -43,15 +43,15 @@ fn copies_of_a_running_cluster(snapshot_log_bytes: &str) {
     lab.append("since the restore");
     let leader = lab.wait_for_leader();
     lab.start_node(3);
-    let complaint = format!("leader node_{leader} has another log");
+    let complaint = format!("leader node_{leader} has a conflicting log");
     lab.wait_for_lines(3, &complaint, 1);
     let status = played::client(&[&lab.peers()], &["status"]);
     let shown = played::text(&status.stdout);
-    assert!(shown.contains("\nnode_3 has another log than its leader, and accepts no entries; "), "{shown}");
+    assert!(shown.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "), "{shown}");
     lab.kill(3 - leader);
     let output = played::client(&[&lab.peers()], &["--timeout", "2", "append", "on one node"]);
     assert_eq!(output.status.code(), Some(1), "{}\n{}", played::text(&output.stdout), lab.story());
-    assert_eq!(lab.lines_with(3, "has another log").len(), 1, "{}", lab.story());
+    assert_eq!(lab.lines_with(3, "has a conflicting log").len(), 1, "{}", lab.story());
     assert_eq!(lab.status(3).map(|status| status.last), Some(newest), "it keeps its data");
 
     restore(&mut lab, &backup);
@@ -61,7 +61,7 @@ fn copies_of_a_running_cluster(snapshot_log_bytes: &str) {
     lab.append("since the restore");
     let kept = lab.wait_for_equal_logs();
     assert_eq!(kept[..all.len()], all, "{}", lab.story());
-    assert_eq!(lab.lines_with(2, "has another log"), Vec::<String>::new());
+    assert_eq!(lab.lines_with(2, "has a conflicting log"), Vec::<String>::new());
 }
 
 #[test]

@@ -86,11 +86,11 @@ fn idle_clients_make_room_and_busy_ones_do_not() {
         }
         assert!(half.len() < 250, "{answer}");
     };
-    // The client names the cure, the port says the same, and the log has few lines for all refusals.
+    // The client names the fix, the port says the same, and the log has few lines for all refusals.
     played::gave_up(&output, &["too many clients are connected"]);
     assert!(refusal.starts_with("error too-many-connections "), "{refusal}");
     println!("{} half lines with {FEW_FILES} files; then: {refusal}", half.len());
-    lab.wait_for_lines(1, "connections: all places for clients are taken", 1);
+    lab.wait_for_lines(1, "connections: too many active client connections", 1);
     // A peer still finds its place.
     let mut peer = lab.open(1);
     assert!(ask(&mut peer, HELLO).starts_with("hello node_1 of 3 disk="));

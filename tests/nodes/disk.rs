@@ -81,7 +81,7 @@ fn append_until_errors(settings: &[(&str, &str)], blocks: u32, bytes: usize, err
 fn a_disk_that_fills_up_ends_the_node_and_loses_nothing() {
     let (mut lab, strings) = append_until_errors(&[], 16, 700, 1);
     let error = ends_with_error(&mut lab, 1);
-    assert_says(&error, &["/wal.1: cannot write batch", "at byte", "make room"]);
+    assert_says(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
     assert!(lab.connect(1).is_err());
     lab.append("the others go on");
     // With room again, the node cuts off the half-written end and gets the missing entries from the others.
@@ -110,7 +110,10 @@ fn after_a_kill_a_torn_end_is_cut_off_and_damage_in_the_middle_is_refused() {
     // It changes nothing; a second start says the same. The others do not need it.
     (1..=3).for_each(|node| lab.start_node(node));
     for _ in 0..2 {
-        assert_says(&ends_with_error(&mut lab, 2), &["/wal.1: ", &format!("line {line}"), "byte ", "must not go on"]);
+        assert_says(
+            &ends_with_error(&mut lab, 2),
+            &["/wal.1: ", &format!("line {line}"), "byte ", "has lost synced data and cannot start"],
+        );
         assert!(read(&wal(&lab, 2)) == damaged);
         lab.start_node(2);
     }
@@ -134,11 +137,11 @@ fn a_directory_that_is_not_its_own_and_a_taken_port_are_refused() {
     let (three, five) = (lab.peers(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peers()));
     let (own, other) = (lab.data_dir(1), lab.data_dir(9));
     for (id, peers, listen, directory, parts) in [
-        ("1", &three, &free, &own, &["node_1: ", "in use by another running node", "--data-dir"][..]),
-        ("1", &three, &taken, &other, &["cannot listen at", &taken, "--listen"]),
+        ("1", &three, &free, &own, &["node_1: ", "in use by another node", "--data-dir"][..]),
+        ("1", &three, &taken, &other, &["cannot listen on", &taken, "--listen"]),
         ("2", &three, &free, &own, &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir"]),
         ("1", &five, &free, &own, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
-        ("1", &three, &free, &device, &["/wal.1: cannot sync", "a plain file on a disk that can be synced"]),
+        ("1", &three, &free, &device, &["/wal.1: cannot sync", "a regular file that supports fsync"]),
     ] {
         let mut command = Command::new(program("node"));
         command.env_clear().args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(directory);
@@ -164,7 +167,7 @@ fn a_closed_standard_output_ends_the_node() {
     let output = child.wait_with_output().unwrap_or_else(|error| panic!("{error}"));
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
-    assert_says(&error, &["standard output", "nobody reads the log"]);
+    assert_says(&error, &["standard output", "cannot write the log output"]);
 }
 
 /// The node's file with this prefix and the highest number, and that number.
@@ -223,7 +226,7 @@ fn rots_and_is_mended(bytes: usize) {
     lab.wait_for_lines(leader, " ERROR ", 1);
     let errors = lab.lines_with(leader, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", lab.story());
-    assert_says(&errors[0], &["snapshot on this node's disk is damaged", "a new snapshot is written from memory"]);
+    assert_says(&errors[0], &["snapshot on this node's disk is damaged", "writing a new one from memory"]);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
     assert!(lab.lines_with(behind, " ERROR ").len() <= 2, "{}", lab.story());
     lab.judge();
@@ -240,7 +243,10 @@ fn a_snapshot_that_does_not_fit_is_left_out_until_the_log_has_grown_as_much_agai
     assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.story());
     assert!(!lab.data_dir(1).join("snapshot.4.tmp").exists());
     for error in lab.lines_with(1, " ERROR ") {
-        assert_says(&error, &["/snapshot.", ".tmp: cannot write the snapshot", "make room", "the node goes on"]);
+        assert_says(
+            &error,
+            &["/snapshot.", ".tmp: cannot write the snapshot", "free some disk space", "The node keeps running"],
+        );
     }
     lab.kill(1);
     lab.append("the others go on");
@@ -268,7 +274,7 @@ fn a_leaders_snapshot_that_does_not_fit_is_thrown_away_until_there_is_room() {
     lab.wait_for_lines(1, "SNAPSHOT   receiving", 3);
     let errors = lab.lines_with(1, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", lab.story());
-    assert_says(&errors[0], &["/received.", ".tmp: cannot write the snapshot at byte", "make room"]);
+    assert_says(&errors[0], &["/received.", ".tmp: cannot write the snapshot at byte", "free some disk space"]);
     lab.kill(1);
     lab.start_node(1);
     lab.wait_for_equal_logs();

@@ -206,7 +206,7 @@ fn the_correct_node_is_ok() {
     let paper = Variant { code: GOOD.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..good("paper") };
     let verdicts = judge([&good("good"), &paper], &[], "");
     assert_eq!(verdicts.with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
-    for word in ["In a container its lines come late", "the lab's 6 to 10 s; heartbeats 0."] {
+    for word in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
         assert!(verdicts.report.contains(word), "{}", verdicts.report);
     }
 }

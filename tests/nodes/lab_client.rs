@@ -120,12 +120,12 @@ fn what_is_no_call_gets_an_answer_and_does_nothing() {
     let (begin, end) = ("<struct><member><name/><value>", "</value></member></struct>");
     let nested = |depth: usize| appending(&(begin.repeat(depth) + &end.repeat(depth)));
     for (request, expected) in [
-        (post(xml, &body("heartbeat", "<param><value><int>5</int></value></param>")), "200 fault: no method"),
+        (post(xml, &body("heartbeat", "<param><value><int>5</int></value></param>")), "200 fault: unknown method"),
         (post(xml, &body("leader_receive_log", "")), "200 fault: leader_receive_log takes one string"),
-        (post(xml, &body("is_leader", "<param><value>x</value></param>")), "200 fault: is_leader takes nothing"),
+        (post(xml, &body("is_leader", "<param><value>x</value></param>")), "200 fault: is_leader takes no parameters"),
         (post(xml, &appending("<i4>5</i4>")), "200 fault: leader_receive_log takes one string"),
         (post(xml, &nested(16)), "200 fault: leader_receive_log takes one string"),
-        (post(xml, &nested(17)), "200 fault: expected at most 16 arrays and structs"),
+        (post(xml, &nested(17)), "200 fault: expected at most 16 nested arrays and structs"),
         (post(xml, appending("cut").trim_end_matches("</methodCall>")), "200 fault: "),
         (post(xml, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
         (post(xml, &long(65_537)), "200 fault: expected a string of at most 65536 bytes"),
@@ -133,10 +133,10 @@ fn what_is_no_call_gets_an_answer_and_does_nothing() {
         // What a browser can send for another page, without asking or under another name for this address.
         (post("Host: localhost\r\nContent-Type: text/plain", &appending("x")), "415 Content-Type: expected text/xml"),
         (post("Host: localhost", &appending("x")), "415 "),
-        (post(&xml.replace("localhost", "evil.example"), &appending("x")), "421 Host: \"evil.example\" is no name"),
+        (post(&xml.replace("localhost", "evil.example"), &appending("x")), "421 unknown host name \"evil.example\""),
         (post(&format!("{xml}\r\nOrigin: http://evil.example"), &appending("x")), "403 "),
         ("OPTIONS /RPC2 HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 "),
-        ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 a node serves no page; POST is"),
+        ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 this port serves no web page, only"),
         ("GET / HTTP/1.1\r\n\r\n".to_string(), "400 "),
     ] {
         let answered = ask(&lab, 1, &request);
@@ -148,7 +148,7 @@ fn what_is_no_call_gets_an_answer_and_does_nothing() {
     assert!(sent.and_then(|()| torn.stream.shutdown(Shutdown::Write)).is_ok());
     assert_eq!(torn.line().ok().as_deref(), Some(""), "nobody waits for an answer");
     assert!(strings(&lab).is_empty());
-    lab.wait_for_lines(1, "sent what is no request: no method \"heartbeat\"", 1);
+    lab.wait_for_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
     assert_eq!(ask(&lab, 1, &post(xml, &long(65_536))), "200 1");
     // A `<` takes the most bytes.
     assert_eq!(ask(&lab, 1, &post(xml, &appending(&"&lt;".repeat(65_536)))), "200 1");

@@ -111,7 +111,7 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
     // An old browser says so.
     browser.run_first("delete globalThis.DecompressionStream");
     browser.run("location.reload()");
-    browser.wait("document.body.innerText.includes('this browser is too old')");
+    browser.wait("document.body.innerText.includes('needs a browser from 2024')");
 }
 
 #[test]

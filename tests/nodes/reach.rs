@@ -133,19 +133,18 @@ fn a_session_that_expires_after_the_string_was_sent_is_shown_honestly() {
 #[test]
 fn giving_up_says_whether_the_string_may_still_be_committed() {
     let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", "0.5", "append", "x", "y"]);
-    let parts =
-        ["\"x\" and 1 more (no node took them", "connection refused", "Cure: more than half of the nodes must run"];
+    let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is running"];
     gave_up(&output, &parts);
     let refusing = Played::with(STATUS_1, |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
         _ => say("error no-leader an election is on"),
     });
     let output = client(&[&refusing.address], &["--timeout", "0.5", "append", "x"]);
-    gave_up(&output, &["\"x\" (no node took it, so it is not in the log)"]);
+    gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
     let silent =
         Played::with(STATUS_1, |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { Reply::Hang });
     let output = client(&[&silent.address], &["--timeout", "0.5", "append", "x"]);
-    let unconfirmed = "leads, but has not confirmed it; perhaps it reaches no majority";
+    let unconfirmed = "is the leader, but has not confirmed the request; it may lack a majority";
     gave_up(&output, &["\"x\" (it may still be committed)", "within 0.5 s", "node_1 at 127.0.0.1:", unconfirmed]);
     assert!(!text(&output.stderr).contains("no leader"), "{output:?}");
 }
@@ -223,7 +222,7 @@ fn a_bad_line_of_standard_input_is_a_failure_even_if_nobody_reads_the_answers() 
     let output = running.wait_with_output().unwrap();
     let shown = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{shown}");
-    assert!(shown.contains("line 2: expected UTF-8") || shown.contains("nobody reads the answers"), "{shown}");
+    assert!(shown.contains("line 2: expected UTF-8") || shown.contains("standard output was closed"), "{shown}");
 }
 
 #[test]
@@ -253,10 +252,11 @@ fn the_log_of_one_node_is_asked_of_that_node() {
     });
     let output = client(&[&nobody(), &node.address], &["log", "--node", "2", "--from", "3"]);
     done(&output, "3@1 \"b\"\n");
-    let whose = "-- node_2's own copy (follower of node_1, term 3): applied through 5, heard its leader 0.3 s ago\n";
+    let whose =
+        "-- node_2's local copy (follower of node_1, term 3): applied through 5, heard from its leader 0.3 s ago\n";
     assert_eq!(text(&output.stderr), whose);
     let gone = client(&[&nobody(), &node.address], &["--timeout", "0.3", "log", "--node", "1"]);
-    gave_up(&gone, &["gave no answer within 0.3 s", "connection refused"]);
+    gave_up(&gone, &["did not answer within 0.3 s", "connection refused"]);
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn a_reader_that_has_gone_is_a_normal_end() {
 fn status_keeps_the_row_of_a_dead_node() {
     let (one, two) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
     let places = [one.address.as_str(), &two.address, &nobody()];
-    let speed = "node_1: 20 entries/s, 10.0 entries per sync, 75 bytes per entry to its peers, 6 waited together\n";
+    let speed = "node_1: 20 entries/s, 10.0 entries per sync, 75 bytes sent per entry, longest queue 6\n";
     let table = "node    role      term  leader  last  commit  applied  lag  snapshot  peers up\n\
                  node_1  leader    3     node_1  7@3   7       7        0    -         1 of 2\n\
                  node_2  follower  3     node_1  7@3   6       5        2    3@1       1 of 2\n\
@@ -310,21 +310,21 @@ fn status_keeps_the_row_of_a_dead_node() {
 fn status_without_any_node_is_a_failure_with_its_rows() {
     let places = [nobody(), nobody()];
     let output = client(&[&places[0], &places[1]], &["status"]);
-    failed(&output, 1, &["no node answered", "Cure"]);
+    failed(&output, 1, &["no node answered", "help: "]);
     assert_eq!(text(&output.stdout).matches("down").count(), 2);
 }
 
-/// It runs, so the cure is not to start it.
+/// It runs, so the fix is not to start it.
 #[test]
 fn a_node_without_a_free_connection_is_not_called_dead() {
     let full = Played::new(|_| say("error too-many-connections all places are taken"));
     for words in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
         let output = client(&[&full.address], &[&["--timeout", "0.5"], words].concat());
-        gave_up(&output, &["Cure: too many clients are connected"]);
+        gave_up(&output, &["help: too many clients are connected"]);
         assert!(!text(&output.stderr).contains("start"), "{output:?}");
     }
     let rows = client(&[&full.address], &["status"]);
-    failed(&rows, 1, &["Cure: too many clients are connected"]);
+    failed(&rows, 1, &["help: too many clients are connected"]);
     assert!(text(&rows.stdout).contains("\nnode_1  busy"), "{rows:?}");
 }
 
@@ -356,22 +356,22 @@ fn wrong_usage_is_one_line_and_exit_code_2() {
         (&["append"][..], &["append expects TEXT"][..]),
         (&["append", &long], &["append: the text has 65537 bytes, at most 65536"]),
         (&["log", "--node", "4"], &["--node: expected a number from 1 to 1, got \"4\""]),
-        (&["append", "--key", "", "x"], &["append-to: a key has 1 to 256 bytes, this one 0"]),
+        (&["append", "--key", "", "x"], &["append-to: a key must have 1 to 256 bytes, got 0"]),
         (&["put"], &["put expects KEY VALUE…"]),
-        (&["put", "log", "x"], &["put: the list of \"log\" is the lab's log, which only grows"]),
+        (&["put", "log", "x"], &["put: the key \"log\" is append-only"]),
         (&["put", "a", &long], &["put: key and strings have 65538 bytes together, at most 65536"]),
-        (&["get"], &["get expects one KEY, got 0 words"]),
-        (&["get", "a", "b"], &["get expects one KEY, got 2 words"]),
-        (&["get", ""], &["a KEY has 1 to 256 bytes, this one 0"]),
-        (&["keys", "a"], &["keys takes no words"]),
+        (&["get"], &["get expects one KEY, got 0 arguments"]),
+        (&["get", "a", "b"], &["get expects one KEY, got 2 arguments"]),
+        (&["get", ""], &["KEY must have 1 to 256 bytes, got 0"]),
+        (&["keys", "a"], &["keys takes none"]),
         (&["readmit", "2"], &["readmit: expected a number from 1 to 1, got \"2\""]),
-        (&["readmit"], &["readmit expects one node, like 3 or node_3, got 0 words"]),
-        (&["log", "everything"], &["log takes no words, got \"everything\""]),
+        (&["readmit"], &["readmit expects one node, like 3 or node_3, got 0 arguments"]),
+        (&["log", "everything"], &["unexpected argument \"everything\"; log takes none"]),
         (&["shout"], &["unknown command \"shout\"", "client help all"]),
         (&["--cluster", "a", "status"], &["--cluster: expected host:port, got \"a\""]),
         (&["cluster", "10"], &["cluster: expected a number from 1 to 9, got \"10\""]),
         (&["cluster", "--bind", "x"], &["--bind: expected an address", "\"x\""]),
-        (&["cluster", "--bind", "192.0.2.1"], &["--bind: this machine does not have the address 192.0.2.1"]),
+        (&["cluster", "--bind", "192.0.2.1"], &["--bind: 192.0.2.1 is not an address of this machine"]),
         (&["cluster", "--pre-vote", "maybe"], &["--pre-vote", "maybe", "on", "off"]),
         (&["cluster", "--election-timeout-ms", "5-1"], &["--election-timeout-ms", "5-1"]),
         (&["demo", "--pause", "x"], &["--pause: expected seconds", "\"x\""]),

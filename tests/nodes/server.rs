@@ -103,7 +103,7 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
         (r#"{"type":"PUT","value":{}}"#, 400, "\"value\" is an object"),
         (r#"{"type":"PUT","value":["a",1]}"#, 400, "\"value\" holds a number"),
         (r#"{"type":"PUT","value":[],"x":1}"#, 400, "\"x\" is unknown"),
-        (r#"{"type":"PUT","type":"APPEND","value":[]}"#, 400, "each name once"),
+        (r#"{"type":"PUT","type":"APPEND","value":[]}"#, 400, "unique names"),
         (r#"{"type":"APPEND","value":[]}"#, 400, "at least one"),
         (&many(1025), 413, "1024 strings"),
         (&long(65_536), 413, "65536 bytes"),
@@ -131,7 +131,7 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
         ("POST", "/admin/status", "GET, HEAD"),
     ] {
         let response = web.ask(1, method, path, &[("Content-Type", "application/json")], "{}").expect(405);
-        assert_eq!(response.body.contains("Cure: POST"), method == "PUT", "{}", response.body);
+        assert_eq!(response.body.contains("help: POST"), method == "PUT", "{}", response.body);
         assert_eq!(response.field("Allow").as_deref(), Some(allowed));
     }
     web.get(1, "/keys/a?consistency=linearizable").expect(404);
@@ -203,7 +203,7 @@ fn without_a_majority_it_says_what_may_still_happen() {
         );
         assert!(response.error().contains(why), "{}", response.body);
     };
-    refused(others[0], "/keys/a?only=node", &format!("does not lead, node_{leader} does"), false);
+    refused(others[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
     others.iter().for_each(|node| lab.pause(*node));
     // The leader takes it, and waits for a majority that does not come.
     refused(others[0], "/keys/a", "may still be committed", true);
@@ -216,7 +216,7 @@ fn without_a_majority_it_says_what_may_still_happen() {
     let response = web.get(others[1], "/keys/a").expect(503);
     assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", others[1]))));
     assert_eq!(response.field("Retry-After").as_deref(), Some("1"));
-    assert!(response.error().contains("gives no answer: connection refused"), "{}", response.body);
+    assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);
 }
 
 /// The user did not choose these ports, and another program has one of them.
@@ -258,7 +258,7 @@ fn ports_and_flags_are_checked_before_anything_is_said() {
         (&["--bind", "localhost"], 2, "--bind: expected an address"),
         (&["--host", "a b"], 2, "--host: expected names"),
         (&["--host", "a:80"], 2, "--host: expected names"),
-        (&["word"], 2, "web takes no words"),
+        (&["word"], 2, "web takes none"),
     ] {
         let output = command(&lab, base, arguments).stdin(Stdio::null()).output().unwrap();
         let why = String::from_utf8_lossy(&output.stderr);

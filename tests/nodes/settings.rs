@@ -44,7 +44,7 @@ fn each_wrong_setting_names_itself_what_was_given_and_what_is_allowed() {
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "10000-6000", "LOW < HIGH"),
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6-10 s", "LOW-HIGH in milliseconds"),
         ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "0", "milliseconds from 10 to"),
-        ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "3000", "less than the lower bound"),
+        ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "3000", "less than half of the lower bound"),
         ("--pre-vote", "PRE_VOTE", "ON", "on or off"),
         ("--faults", "FAULTS", "yes", "on or off"),
         ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4k", "bytes from 256 to"),
@@ -66,7 +66,7 @@ fn what_is_missing_unknown_or_given_twice() {
         (&["1", "--peer", "x"], ["--peer\"", "unknown flag", "--peers"]),
         (&["1", "2"], ["\"2\"", "unknown word", "--id"]),
         (&["1", "--color"], ["--color", "needs a value", "auto|always|never"]),
-        (&["1", "--id", "2"], ["--id", "given twice", "once"]),
+        (&["1", "--id", "2"], ["--id", "given twice", "node --help"]),
     ] {
         let error = wrong(args, &[]);
         assert!(words.iter().all(|word| error.contains(word)), "{error}");

@@ -116,18 +116,18 @@ fn a_node_in_a_long_sync_is_not_called_down_and_the_client_names_its_disk() {
     let output = slow.client(&["--timeout", "4", "append", "x"]);
     let errors = text(&output.stderr);
     let leader = format!(
-        "node_{0} at {1}: leads, but has not confirmed it; slow disk: ",
+        "node_{0} at {1}: is the leader, but has not confirmed the request; slow disk: ",
         slow.leader,
         slow.lab.address(slow.leader)
     );
-    let parts = ["(it may still be committed)", &leader, "Cure: the disk of node_"];
+    let parts = ["(it may still be committed)", &leader, "help: the disk of node_"];
     gave_up(&output, &parts);
     assert!(!errors.contains("majority") && !errors.contains("half"), "{errors}");
 
     let status = slow.client(&["status", "--json"]);
     let count = |part| text(&status.stdout).matches(part).count();
     assert_eq!((count("\"up\":true"), count("\"faults\":[]")), (3, 3), "{status:?}");
-    assert_eq!(text(&slow.client(&["status"]).stdout).matches(": slow disk: a sync began ").count(), 3);
+    assert_eq!(text(&slow.client(&["status"]).stdout).matches(": slow disk: a sync started ").count(), 3);
     assert!(slow.lab.ask(slow.leader, "session").unwrap()[0].starts_with("session "));
 }
 

@@ -23,7 +23,7 @@ fn two_processes_with_one_number_are_named() {
     let mut command = lab.command(twin);
     command.env("DATA_DIR", directory.path()).env("LISTEN", format!("127.0.0.1:{}", free_port()));
     let mut process = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
-    let name = format!("two processes say that they are node_{twin}");
+    let name = format!("two processes claim to be node_{twin}");
     lab.wait_for_lines(leader, &name, 1);
     (0..20).for_each(|number| _ = lab.append(&format!("string {number}")));
     let said = lab.lines_with(leader, &name);
@@ -47,19 +47,19 @@ fn of_two_lost_disks_one_must_come_back() {
         fs::rename(lab.data_dir(*node), lab.data_dir(*node).with_extension("kept")).unwrap_or_else(|e| panic!("{e}"));
     }
     lost.iter().for_each(|node| lab.start_node(*node));
-    let cure = "its old data directory back";
-    lab.wait_until("the cure is named for both", || {
+    let help = "restore the old data directory of";
+    lab.wait_until("the fix is named for both", || {
         let errors = lab.lines_with(left, " ERROR ");
-        let named = |came: String| errors.iter().any(|line| line.contains(cure) && line.contains(&came));
-        lost.iter().all(|node| named(format!("node_{node} came"))).then_some(())
+        let named = |came: String| errors.iter().any(|line| line.contains(help) && line.contains(&came));
+        lost.iter().all(|node| named(format!("node_{node} connected"))).then_some(())
     });
     let status = played::client(&[&lab.peers()], &["status"]);
     let shown = played::text(&status.stdout);
     for node in &lost {
-        let row = format!("\nnode_{node} came with a new disk, as a majority did, and is not trusted; ");
+        let row = format!("\nnode_{node} has a new disk, like most nodes, and is not trusted; ");
         assert!(shown.contains(&row), "{shown}");
     }
-    assert_eq!(shown.matches(cure).count(), 2, "{shown}");
+    assert_eq!(shown.matches(help).count(), 2, "{shown}");
     let answer = lab.ask(left, &format!("readmit node_{}", lost[0])).unwrap_or_default();
     assert!(answer.iter().any(|line| line.starts_with("error ")), "{answer:?}");
     // One of them gets its own back, and the other one is readmitted.

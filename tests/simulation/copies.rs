@@ -79,7 +79,7 @@ impl World {
 
     /// A contradiction lasts as long as the leader does. One line is enough.
     pub fn complains_once(&mut self, n: usize, event: &Event) -> Checked {
-        let complains = matches!(&event.fact, Fact::Error { text } if text.contains("has another log"));
+        let complains = matches!(&event.fact, Fact::Error { text } if text.contains("has a conflicting log"));
         match complains && !self.complaints.insert((n, self.nodes[n].life, event.term)) {
             true => fail("one complaint", format!("{} complains again: {:?}", event.node, event.fact)),
             false => Ok(()),

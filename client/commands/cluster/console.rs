@@ -11,7 +11,7 @@ use crate::reach::thread::start_thread;
 use crate::terminal::output::Failure;
 use crate::terminal::screen::in_background;
 
-pub const HELP: &str = "stop N kills node N, start N revives it, quit ends all, help says more";
+pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
 /// The longest command, in bytes.
 const MAX_COMMAND_BYTES: u64 = 1000;
 /// How often the terminal is read.

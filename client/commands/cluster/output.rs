@@ -44,7 +44,8 @@ impl ClusterOutput {
                     let rows = Box::new(LiveRows::new(colors, Some(footer)));
                     output.to = Destination::Terminal { rows, path, file: Some(file) };
                 }
-                Err(error) => output.say(&format!("cannot create {}: {error}; whole lines follow", path.display())),
+                Err(error) => output
+                    .say(&format!("cannot create {}: {error}; showing the full log output instead", path.display())),
             }
         }
         output
@@ -92,7 +93,7 @@ impl ClusterOutput {
             return Ok(());
         }
         if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(lines.as_bytes())) {
-            rows.say(&format!("cannot write to {}: {error}; the file ends here", path.display()));
+            rows.say(&format!("cannot write to {}: {error}; later lines are not saved", path.display()));
             *file = None;
         }
         print(&rows.write(Screen::now()))

@@ -70,7 +70,9 @@ impl StudentNodes {
             | Fault::Held { .. }
             | Fault::Timer { .. }
             | Fault::Timeout
-            | Fault::Crash { back_after: Some(_) } => return Err(NoAnswer::declined("not with a student's nodes")),
+            | Fault::Crash { back_after: Some(_) } => {
+                return Err(NoAnswer::declined("not supported with Python nodes"));
+            }
         }
         Ok(())
     }
@@ -99,7 +101,7 @@ impl Nodes for StudentNodes {
             }
             thread::sleep(PAUSE);
         }
-        Err((Failure::NotDone("no node says that it leads".to_string()), false))
+        Err((Failure::NotDone("no node reports that it is the leader".to_string()), false))
     }
 
     fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
@@ -110,7 +112,8 @@ impl Nodes for StudentNodes {
     /// Makes node_1 and node_3 candidates at the same time. That takes new processes, with the same random seed.
     fn split_vote(&self) -> Result<String, String> {
         self.start(&ALL, &[ALL[0], ALL[2]]).map_err(|why| why.words().to_string())?;
-        Ok("all nodes start again; node_1 and node_3 draw the same time, and stand at once in 6 to 10 s".to_string())
+        Ok("restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s"
+            .to_string())
     }
 
     fn are_ours(&self) -> bool {

@@ -88,7 +88,7 @@ impl ExamResults {
     /// Waits for all results of this file, and returns them in the order of the table.
     pub fn wait_for(&mut self, file: usize) -> Result<Vec<JudgedCheck>, Failure> {
         while self.files[file].0 > 0 {
-            let ended = |_| Failure::NotDone("no check can be played any more".to_string());
+            let ended = |_| Failure::NotDone("cannot run any more checks".to_string());
             let FinishedCheck { file, name, results } = self.receiver.recv().map_err(ended)?;
             self.finished += 1;
             self.progress.show(format_args!("{} of {} checks: {name} done", self.finished, self.all));

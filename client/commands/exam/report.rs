@@ -47,7 +47,7 @@ fn unjudged(results: &[JudgedCheck]) -> String {
         }
     }
     let reasons: Vec<_> = reasons.iter().map(|(why, checks)| format!("{} ({why})", checks.join(", "))).collect();
-    format!("cannot be judged: {}", reasons.join("; "))
+    format!("inconclusive: {}", reasons.join("; "))
 }
 
 /// How many checks have a grade for which `like` is true, without the notes.

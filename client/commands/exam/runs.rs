@@ -18,28 +18,29 @@ use crate::student::world::World;
 const TIMEOUTS: Range<f64> = 5.5..11.0;
 const BEATS: Range<f64> = 1.5..5.5;
 
-const ELECTS: &str = "Three nodes elect one leader. A node that hears no heartbeat for 6 to 10 s stands for election.
+const ELECTS: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
   Follow one node's output: does its timer fire, does it ask for votes, and what does it do with the answers?";
-const ONE_LEADER: &str = "There is one leader. A leader that hears of another one follows it.
-  What does a leader do when a heartbeat, or a vote request of a newer term, comes?";
+const ONE_LEADER: &str = "There is one leader. A leader that learns of another leader becomes a follower.
+  What does a leader do when it gets a heartbeat, or a vote request with a newer term?";
 const APPENDS: &str = "leader_receive_log() returns True once the entry is committed, and False only on a problem.
   What happens to the pending entry, and what does the method return at the end?";
-const LEADER_STAYS: &str = "The leader stays while it runs, also if a follower stops.
-  Who starts the election timer again at each heartbeat, and who stops the leader's own? What follows a call that fails?";
-const NEW_LEADER: &str = "The leader stops: the two others elect another one.
+const LEADER_STAYS: &str = "The leader stays the leader while it is running, even if a follower stops.
+  Does each heartbeat reset the election timer? Is the leader's own timer stopped? What happens after a failed call?";
+const NEW_LEADER: &str = "If the leader stops, the other two nodes elect a new one.
   What does a candidate do when a call to the stopped node raises an exception? Are two votes enough for it?";
-const COMES_BACK: &str = "A node that comes back is a follower, and gets heartbeats again.
-  Does the leader try stopped nodes again at each heartbeat?";
-const SPLIT: &str = "Two nodes stand at the same time: one of them wins in the end, and the elections stop.
-  Does each election draw a new random timeout, and what does a candidate do that hears a leader's heartbeat?";
-const GOES_ON: &str = "Nodes may go offline at any time, and the others go on.
-  A call to a stopped node raises an exception. What does the thread do next that has called?";
+const COMES_BACK: &str = "A restarted node is a follower, and gets heartbeats again.
+  Does the leader retry stopped nodes at each heartbeat?";
+const SPLIT: &str =
+    "If two nodes start an election at the same time, one of them eventually wins, and the elections stop.
+  Does each election use a new random timeout? What does a candidate do when it gets a leader's heartbeat?";
+const GOES_ON: &str = "Nodes may go offline at any time, and the others continue.
+  A call to a stopped node raises an exception. What does the calling thread do next?";
 const OUTPUT: &str =
-    "The output shows all major events: elections, vote requests, heartbeats, entries. Any words will do.
-  Print a line where each of these happens, in request_vote() and heartbeat() too.";
-const LATE: &str = ". In a container its lines come late: write print(…, flush=True)";
-const ALONE: &str = "One of three is no majority.
-  Does a candidate count votes against all three nodes, or against those that answer?";
+    "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
+  Print a line for each of these events, also in request_vote() and heartbeat().";
+const LATE: &str = ". In a container its output is buffered: use print(…, flush=True)";
+const ALONE: &str = "One of three is not a majority.
+  Does a candidate compare its votes with all three nodes, or only with those that answer?";
 
 /// Waits until exactly one node leads. `when` describes the situation for the FAIL.
 fn lead(trial: &mut Trial, rule: &'static str, when: &str) -> Result<NodeId, Objection> {
@@ -52,14 +53,14 @@ fn lead(trial: &mut Trial, rule: &'static str, when: &str) -> Result<NodeId, Obj
         let proof = vec![call.proof_line("this must be True or False")];
         return trial.fail(
             rule,
-            "is_leader() returns a text, and Python's `if` takes each text for True",
+            "is_leader() returns a string, and Python's `if` treats any non-empty string as True",
             proof,
             "see leader",
         );
     }
     let who = if leaders.len() > 1 { "two nodes lead" } else { "no node leads" };
     let is_silent = trial.calls(0.0, Exchange::is_vote).is_empty();
-    let silence = if is_silent { ": none asks another one for its vote" } else { "" };
+    let silence = if is_silent { ": no node requests a vote" } else { "" };
     let what = format!("{when}, and {who} for {:.0} s{silence}", trial.election_limit());
     trial.fail(rule, what, elections(trial), "see leader")
 }
@@ -68,7 +69,8 @@ fn lead(trial: &mut Trial, rule: &'static str, when: &str) -> Result<NodeId, Obj
 fn stays(trial: &mut Trial, leader: NodeId, when: &str) -> Result<(), Objection> {
     let now = lead(trial, LEADER_STAYS, when)?;
     if now != leader {
-        let (what, claim) = (format!("{when}, and the lead goes from {leader} to {now}"), no_more_elections(trial));
+        let (what, claim) =
+            (format!("{when}, and the leader changes from {leader} to {now}"), no_more_elections(trial));
         return trial.fail(LEADER_STAYS, what, elections(trial), &claim);
     }
     trial.claim(&format!("see leader {}", leader.0))
@@ -103,7 +105,7 @@ fn append(trial: &mut Trial, leader: NodeId, text: &str, when: &str, rule: &'sta
         answers(trial, since, text)?;
         let mut proof = proof_lines(trial.calls(since, |call| call.carries(text)), "");
         proof.push(client.proof_line("its last answer"));
-        let what = format!("{when}, {leader} leads, and the client hears no True for \"{text}\"");
+        let what = format!("{when}, {leader} leads, and the client does not get True for \"{text}\"");
         return trial.fail(APPENDS, what, proof, &heard);
     }
     let has = |trial: &Trial, node: &NodeId| {
@@ -117,7 +119,7 @@ fn append(trial: &mut Trial, leader: NodeId, text: &str, when: &str, rule: &'sta
     trial.can_see(since, text)?;
     let beats = trial.calls(since, |call| call.is_beat() && call.to == missing);
     let proof = [vec![client.proof_line("committed, says the leader")], proof_lines(beats, "without it")].concat();
-    let what = format!("{when}, the client hears True for \"{text}\", and {missing} never gets it");
+    let what = format!("{when}, the client gets True for \"{text}\", but {missing} never receives it");
     trial.fail(rule, what, proof, &format!("{heard}\nsee {}: \"{text}\"", missing.0))
 }
 
@@ -154,7 +156,7 @@ fn timers(trial: &Trial) -> String {
 
 pub fn dead_follower(world: &mut World) -> CheckResult {
     let (mut trial, leader) = elected(world, &[])?;
-    let Some(dead) = trial.others(leader).first().copied() else { return unknown("a node has ended by itself") };
+    let Some(dead) = trial.others(leader).first().copied() else { return unknown("a node exited unexpectedly") };
     trial.calm()?;
     stays(&mut trial, leader, "all run")?;
     trial.tell(&format!("crash {}", dead.0))?;
@@ -164,7 +166,7 @@ pub fn dead_follower(world: &mut World) -> CheckResult {
     trial.sleep(5.0)?;
     append(&mut trial, leader, "ADD 3", &when, REACHES)?;
     comes_back(&mut trial, dead)?;
-    Ok(format!("{leader} goes on without {dead}, which follows again when it is back"))
+    Ok(format!("{leader} continues without {dead}, which rejoins after its restart"))
 }
 
 pub fn dead_leader(world: &mut World) -> CheckResult {
@@ -179,7 +181,7 @@ pub fn dead_leader(world: &mut World) -> CheckResult {
     trial.sleep(1.0)?;
     append(&mut trial, new, "SET 7", &when, REACHES)?;
     comes_back(&mut trial, old)?;
-    Ok(format!("{new} leads {took:.1} s after {old} died; {old} follows when it is back"))
+    Ok(format!("{new} leads {took:.1} s after {old} died; {old} rejoins as a follower"))
 }
 
 /// Starts a stopped node. Then one node must lead, and a string must reach all others.
@@ -187,7 +189,7 @@ fn comes_back(trial: &mut Trial, node: NodeId) -> Result<(), Objection> {
     trial.calm()?;
     trial.tell(&format!("restart {}", node.0))?;
     let when = format!("{node} is back");
-    serves(trial).or_else(|_| unknown(format!("{when}, and does not serve")))?;
+    serves(trial).or_else(|_| unknown(format!("{when}, but does not answer")))?;
     let leader = lead(trial, ONE_LEADER, &when)?;
     append(trial, leader, "ADD 4", &when, COMES_BACK)
 }
@@ -211,10 +213,12 @@ pub fn split_vote(world: &mut World) -> CheckResult {
         Some(vote.call.params.first()?.to_string())
     };
     let (Some(term), Some(other)) = (first(NodeId(1)), first(NodeId(3))) else {
-        return trial.unknown("its nodes cannot be made to stand at once");
+        return trial.unknown("cannot make two nodes start an election at the same time");
     };
     if term != other {
-        return trial.unknown(format!("its nodes stand at once, but in two terms, {term} and {other}"));
+        return trial.unknown(format!(
+            "two nodes start an election at the same time, but in different terms, {term} and {other}"
+        ));
     }
     let (began, mut calm_since, mut leaders) = (trial.now(), trial.now(), Vec::new());
     while trial.now() - calm_since < QUIET {
@@ -223,14 +227,15 @@ pub fn split_vote(world: &mut World) -> CheckResult {
             (calm_since, leaders) = (trial.now(), now);
         }
         if trial.now() - began > SPLIT_ENDS * trial.election_limit() {
-            let end = ["nobody leads", "the elections still go on", "both lead"][trial.leaders().len().min(2)];
-            let what = format!("two nodes stand at once, and after {:.0} s {end}", trial.now() - began);
+            let end = ["nobody leads", "the elections still continue", "both lead"][trial.leaders().len().min(2)];
+            let what =
+                format!("two nodes start an election at the same time, and after {:.0} s {end}", trial.now() - began);
             let mut proof = elections(&trial);
             let (rule, claim) = match (trial.leaders().len(), unused_majority(&trial)) {
                 (1, _) => (LEADER_STAYS, no_more_elections(&trial)),
                 (0, Some(vote)) => {
                     proof.retain(|line| line.at > vote.at);
-                    proof.push(vote.proof_line("two votes with its own: it must lead"));
+                    proof.push(vote.proof_line("two votes including its own: it must become the leader"));
                     (MAJORITY, "see leader".to_string())
                 }
                 _ => (SPLIT, "see leader".to_string()),
@@ -242,7 +247,7 @@ pub fn split_vote(world: &mut World) -> CheckResult {
     }
     let last = trial.calls(0.0, Exchange::is_vote).last().and_then(|call| Some(call.call.params.first()?.to_string()));
     let (leader, last) = (leaders[0], last.unwrap_or_default());
-    Ok(format!("two stand at once in term {term}; {leader} leads from term {last}"))
+    Ok(format!("two candidates in term {term}; {leader} leads from term {last}"))
 }
 
 /// The last vote that a candidate has got from another node, if no node has ever led.
@@ -279,7 +284,7 @@ const GO_ON: usize = 3;
 pub fn survives(world: &mut World) -> CheckResult {
     let mut trial = serving(world, &["crash 2 3"])?;
     if !trial.wait_for_election(|trial| !trial.world.history.sought.is_empty())? {
-        return trial.unknown(format!("it looks for no other node in {:.0} s", trial.election_limit()));
+        return trial.unknown(format!("it contacts no other node in {:.0} s", trial.election_limit()));
     }
     let first = trial.world.history.sought[0];
     trial.sleep(3.0)?;
@@ -288,7 +293,7 @@ pub fn survives(world: &mut World) -> CheckResult {
     let led = trial.wait_for_election(leads)?;
     trial.calm()?;
     if !(led && leads(&trial)) {
-        let text = "node_1 looks for a stopped node, for the first time".to_string();
+        let text = "node_1 first tries to contact a stopped node".to_string();
         let mut proof = vec![ProofLine { at: first, text, remark: "", line: None }];
         proof.extend(elections(&trial));
         let what = "both others were stopped. Now node_2 is back and would vote for node_1";
@@ -309,10 +314,10 @@ pub fn survives(world: &mut World) -> CheckResult {
     // Some files send heartbeats in a way that the exam cannot see.
     if !trial.wait_for_election(|trial| beats(trial) >= GO_ON)? && trial.world.history.unseen.is_none() {
         let (proof, claim) = (proof_lines(trial.calls(0.0, Exchange::is_beat), ""), no_more_elections(&trial));
-        let what = "node_3 is stopped, and the leader's heartbeats to the other one end";
+        let what = "node_3 is stopped, and the leader stops sending heartbeats to the other node";
         return trial.fail(GOES_ON, what, proof, &claim);
     }
-    Ok("goes on after calls to stopped nodes".to_string())
+    Ok("keeps running after calls to stopped nodes".to_string())
 }
 
 /// This is a note: by the template, the votes of all nodes that answer may be enough.
@@ -334,8 +339,8 @@ pub fn output(world: &mut World) -> CheckResult {
     trial.wait_for_election(|trial| !trial.calls(0.0, Exchange::is_vote).is_empty())?;
     trial.sleep(1.5)?;
     let election =
-        trial.calls(0.0, Exchange::is_vote).into_iter().take(1).map(|call| (call, "that it stands for election"));
-    let events = [(&asked, "a vote request to it")].into_iter().chain(election);
+        trial.calls(0.0, Exchange::is_vote).into_iter().take(1).map(|call| (call, "that it starts an election"));
+    let events = [(&asked, "a vote request that it receives")].into_iter().chain(election);
     let events = events.filter(|(call, _)| !prints(&trial, NodeId(1), call.at));
     let mut silent: Vec<(&str, ProofLine)> =
         events.map(|(call, what)| (what, call.proof_line("node_1 prints nothing"))).collect();
@@ -355,7 +360,7 @@ pub fn output(world: &mut World) -> CheckResult {
     }
     if silent.is_empty() {
         let late = if trial.world.prints_late() { LATE } else { "" };
-        return Ok(format!("each kind of event leaves a line{late}"));
+        return Ok(format!("each kind of event prints a line{late}"));
     }
     let (events, proof): (Vec<&str>, Vec<ProofLine>) = silent.into_iter().unzip();
     let what = format!("no line shows {}", events.join(", nor "));

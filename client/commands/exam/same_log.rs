@@ -15,11 +15,11 @@ use crate::student::world::World;
 const STRINGS: [&str; 2] = ["SET 7193", "ADD 4816"];
 
 const NOT_SENT: &str = "All running nodes keep the same log. The leader sends each string to all followers.
-  The second string has come at once. Does it replace the first one at the leader, before each follower has got that?";
+  The second string arrived right after the first. Does it replace the first at the leader before each follower has that one?";
 const NOT_STORED: &str = "All running nodes keep the same log. A follower stores each string that it gets.
   What does heartbeat() do with its entry? Which line adds it to the follower's log?";
 const OVERWRITTEN: &str = "All running nodes keep the same log. A follower stores each string that it gets.
-  Two heartbeats in a row may bring a string. What happens to the pending entry when the second one comes?";
+  Two heartbeats in a row may each carry a string. What happens to the pending entry when the second one arrives?";
 const LEADER_STORES: &str = "All running nodes keep the same log. That includes the leader.
   Which line adds a committed string to the leader's own log? Can the next string replace it before that?";
 
@@ -31,7 +31,7 @@ pub fn same_log(world: &mut World) -> CheckResult {
     for text in STRINGS {
         let client = trial.append_patiently(leader, text)?;
         if !client.is_yes() {
-            return trial.unknown(format!("the client hears no True for \"{text}\""));
+            return trial.unknown(format!("the client does not get True for \"{text}\""));
         }
         trial.claim(&format!("see client: append \"{text}\" ok"))?;
         clients.push(client);
@@ -52,7 +52,7 @@ pub fn same_log(world: &mut World) -> CheckResult {
     }
     match [first.is_empty(), second.is_empty()].iter().position(|nobody| *nobody) {
         Some(lost) => trial.unknown(format!("no node has the text \"{}\", in memory or in a file", STRINGS[lost])),
-        None => Ok("all three nodes keep two strings that come one right after the other".to_string()),
+        None => Ok("all three nodes keep two strings that arrive back to back".to_string()),
     }
 }
 
@@ -60,7 +60,7 @@ pub fn same_log(world: &mut World) -> CheckResult {
 fn holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], Objection> {
     trial.calm()?;
     if let Some(node) = trial.ended() {
-        return trial.unknown(format!("{node} has ended by itself"));
+        return trial.unknown(format!("{node} exited unexpectedly"));
     }
     let mut found = [Vec::new(), Vec::new()];
     for node in ALL {
@@ -95,7 +95,7 @@ fn differ(
         found(format!("{lacks} does not have it"), "neither in memory nor in a file"),
     ];
     let proof = calls.map(|call| call.proof_line("")).chain(memory).collect();
-    let what = format!("the client hears True for \"{text}\"; {has} keeps it, and {lacks} does not");
+    let what = format!("the client gets True for \"{text}\"; {has} keeps it, but {lacks} does not");
     let claims = format!("see {}: has \"{text}\"\nsee {}: has \"{text}\"", has.0, lacks.0);
     trial.fail(rule, what, proof, &claims)
 }

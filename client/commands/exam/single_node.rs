@@ -21,12 +21,12 @@ const JUST_BEFORE: f64 = 0.03;
 const QUESTIONS: usize = 5;
 
 const AGAIN: &str = "An election that nobody wins is followed by another one, after a new random timeout.
-  Who starts the election timer again when an election is lost?";
+  What restarts the election timer after a lost election?";
 const ONE_IS_ENOUGH: &str =
-    "Two of three are a majority: the leader and one follower. Nodes may stop, the others go on.
-  How many answers does the leader want before it commits, and does it count itself?";
-const MID_ROUND: &str = "The leader passes each committed string on to all followers that run.
-  A string may come while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
+    "Two of three are a majority: the leader and one follower. Nodes may stop, and the others continue.
+  How many answers does the leader require before it commits, and does it count itself?";
+const MID_ROUND: &str = "The leader sends each committed string to all running followers.
+  A string may arrive while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
 
 pub fn majority(world: &mut World) -> CheckResult {
     let mut trial = serving(world, &REFUSE)?;
@@ -48,15 +48,15 @@ pub fn majority(world: &mut World) -> CheckResult {
     let is_won = |call: &Exchange| call.is_vote() && call.is_yes();
     if !trial.wait_for_election(|trial| !trial.calls(since, is_won).is_empty())? {
         answers_votes(&mut trial)?;
-        let what = format!("after a lost election {OWN} stands no more for {:.0} s", trial.election_limit());
+        let what = format!("after a lost election, {OWN} starts no new one for {:.0} s", trial.election_limit());
         return trial.fail(AGAIN, what, proof_lines(&lost[..2], ""), "see leader");
     }
     // Some nodes count their votes only after some seconds.
     if !trial.wait(ELECTION, |trial| trial.leaders() == [OWN])? {
         answers_votes(&mut trial)?;
         let says = trial.leader_answer(OWN).map(|call| call.proof_line("this must be True"));
-        let won = proof_lines(trial.calls(since, is_won), "two votes with its own");
-        let what = format!("{OWN} has two of three votes, and does not lead");
+        let won = proof_lines(trial.calls(since, is_won), "two votes including its own");
+        let what = format!("{OWN} has two of three votes, but does not lead");
         return trial.fail(MAJORITY, what, won.into_iter().chain(says).collect(), "see leader");
     }
     Ok("leads with two votes of three, not with one".to_string())
@@ -67,7 +67,7 @@ fn leader(world: &mut World) -> Result<Trial<'_>, Objection> {
     let mut trial = serving(world, &VOTE)?;
     let beats = |trial: &Trial| trial.calls(0.0, |call| call.is_beat() && call.ended.is_some()).len();
     if !trial.wait_for_election(|trial| trial.leaders() == [OWN] && beats(trial) >= 2)? {
-        return trial.unknown("it does not lead with all votes");
+        return trial.unknown("it does not lead even with all votes");
     }
     match trial.calls(0.0, Exchange::is_beat)[0] {
         beat if beat.is_custom() => beat.custom_call(),
@@ -127,7 +127,7 @@ pub fn one_follower(world: &mut World) -> CheckResult {
     trial.tell("crash 3")?;
     trial.calm()?;
     if trial.ended().is_some() {
-        let what = "one of two followers is stopped, and the leader ends";
+        let what = "one of two followers is stopped, and the leader exits";
         return trial.fail(ONE_IS_ENOUGH, what, Vec::new(), "see leader");
     }
     let client = trial.append_patiently(OWN, STRING)?;
@@ -135,10 +135,10 @@ pub fn one_follower(world: &mut World) -> CheckResult {
         let last = client.proof_line("node_3 is stopped, two of three have it: this must be True");
         let last = ProofLine { at: client.ended.unwrap_or(client.at), ..last };
         let proof = [proof_lines(trial.calls(0.0, |call| call.carries(STRING)), ""), vec![last]].concat();
-        let what = "one follower took the string, and the client hears no True";
+        let what = "one follower accepted the string, but the client does not get True";
         return trial.fail(ONE_IS_ENOUGH, what, proof, "see client: append \"SET 5\" ok");
     }
-    Ok("node_3 is stopped, node_2 takes the string: True".to_string())
+    Ok("node_3 is stopped, node_2 accepts the string: True".to_string())
 }
 
 /// When a string comes in a round of two heartbeats.
@@ -158,7 +158,7 @@ pub fn mid_round(world: &mut World) -> CheckResult {
         let (since, leads) = (trial.now(), trial.leaders() == [OWN]);
         match leads && reach(&mut trial, moment)? {
             true => {}
-            false if text == "ADD 1" => return trial.unknown("no heartbeat comes"),
+            false if text == "ADD 1" => return trial.unknown("no heartbeat arrives"),
             // Another check judges a leader that a string has stopped.
             false => break,
         }
@@ -173,7 +173,7 @@ pub fn mid_round(world: &mut World) -> CheckResult {
         let missing = OTHERS.into_iter().find(|node| lacks(&trial, node)).unwrap_or(OWN);
         let round = proof_lines(trial.calls(since, |_| true), "");
         let proof = [round, vec![client.proof_line("the examiner chose this moment")]].concat();
-        let what = format!("the client hears True for \"{text}\", and {missing} never gets it");
+        let what = format!("the client gets True for \"{text}\", but {missing} never receives it");
         let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", missing.0);
         return trial.fail(MID_ROUND, what, proof, &claims);
     }

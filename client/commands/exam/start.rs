@@ -15,7 +15,7 @@ const SERVES: f64 = 15.0;
 const HANDED_IN: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
-const ACCEPTS: &str = "Each node serves is_leader() by XML-RPC, at port 1234 of every address (0.0.0.0).
+const ACCEPTS: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
 
 pub fn starts(world: &mut World) -> CheckResult {
@@ -59,9 +59,9 @@ pub fn serves(trial: &mut Trial) -> CheckResult {
     let history = &trial.world.history;
     let asked = history.calls.iter().rev().find(|call| call.to == node && call.from == Who::Examiner);
     let (rule, does) = match history.nodes.get(&node) {
-        None | Some(NodeState::Stopped) => (STARTS, "ends by itself"),
+        None | Some(NodeState::Stopped) => (STARTS, "exits unexpectedly"),
         Some(NodeState::Starting) if let Some(port) = trial.world.port(node) => {
-            return unknown(format!("{node} serves port {port}; the lab's is 1234"));
+            return unknown(format!("{node} listens on port {port}; the lab requires 1234"));
         }
         Some(NodeState::Starting) => (STARTS, "does not answer is_leader(): it never opens port 1234"),
         _ if !accepts => (ACCEPTS, "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()"),
@@ -90,7 +90,7 @@ fn hint(world: &World, exception: &str) -> Option<String> {
     } else if errors.iter().any(|error| exception.starts_with(error)) {
         Some(format!("Python {} cannot read the file", world.python.version))
     } else if let Some(name) = missing_file(exception).filter(|name| world.file.with_file_name(name).exists()) {
-        Some(format!("the lab takes one file, and {name} lies beside it"))
+        Some(format!("the lab allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(ONLY_PYTHON.to_string())
     } else if !calls.iter().any(|call| text.contains(call)) {

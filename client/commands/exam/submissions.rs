@@ -56,11 +56,13 @@ impl Submissions {
             folders.into_iter().try_for_each(|folder| self.add_student(folder))?;
             files.into_iter().try_for_each(|file| self.judge(file))?;
             let any = self.files[before..].iter().any(|found| found.is_file());
-            return if any { Ok(()) } else { Err(Failure::Usage(format!("{name} holds no Python file"))) };
+            return if any { Ok(()) } else { Err(Failure::Usage(format!("{name} contains no Python file"))) };
         };
         if !folders.is_empty() {
             let folders = names(&folders, path);
-            let line = format!("left out, since files lie beside them: the folders {folders}. Name them to judge them");
+            let line = format!(
+                "skipped the folders {folders}, because there are Python files next to them; name them to test them"
+            );
             self.left_out.insert(last.clone(), line);
         }
         files.into_iter().try_for_each(|file| self.judge(file))
@@ -93,7 +95,7 @@ impl Submissions {
             (None, false) => nodes = others,
             (Some(_), true) => {}
             (Some(node), false) => {
-                let line = format!("left out (no request_vote): {}", names(&others, &folder));
+                let line = format!("skipped (no request_vote): {}", names(&others, &folder));
                 self.left_out.insert(node.clone(), line);
             }
         }
@@ -158,6 +160,6 @@ fn names(files: &[PathBuf], folder: &Path) -> String {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    let why = container::why_with(error, "client/exam.md has the commands for exam in a container");
+    let why = container::why_with(error, "To run the exam in a container, see client/exam.md");
     Failure::Usage(format!("cannot read {}: {why}", path.display()))
 }

@@ -56,7 +56,7 @@ impl<'a> Trial<'a> {
         }
         self.story.push(line.to_string());
         match (self.world.carry_out(&instruction), self.ended()) {
-            (Err(Halt::Wrong(_)), Some(node)) => unknown(format!("{node} has ended by itself")),
+            (Err(Halt::Wrong(_)), Some(node)) => unknown(format!("{node} exited unexpectedly")),
             (done, _) => Ok(done?),
         }
     }
@@ -285,8 +285,8 @@ impl<'a> Trial<'a> {
         self.sees_all()?;
         self.tell_time()?;
         let (mut what, ended) = (what.into(), self.ended());
-        let reason = ended.filter(|node| !what.starts_with(&format!("{node} ends")));
-        let reason = reason.map(|node| format!("{node} has ended by itself"));
+        let reason = ended.filter(|node| !what.starts_with(&format!("{node} exits")));
+        let reason = reason.map(|node| format!("{node} exited unexpectedly"));
         if let Some(reason) = reason.or_else(|| self.world.history.other_port.clone()) {
             what = format!("{what}: {reason}");
         }

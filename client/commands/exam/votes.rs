@@ -15,8 +15,8 @@ pub const REFUSE: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// So many heartbeats come between an election and the next vote request: two for each follower.
 const HEARTBEATS: usize = 4;
 
-const NEW_TERM: &str = "A vote belongs to its term. A newer term brings a new vote.
-  What does request_vote() do with its memory of the last vote when a newer term comes?";
+const NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
+  What does request_vote() do with its stored vote when it sees a newer term?";
 const OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
@@ -99,7 +99,7 @@ fn before_an_election(world: &mut World) -> CheckResult {
     trial.sleep(1.0)?;
     ask(&mut trial, *term, 2)?;
     votes_once(&mut trial)?;
-    Ok("one vote per term, and its own when it stands".to_string())
+    Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
 /// Three nodes elect a leader, which sends some heartbeats. Then each node gets another vote request of that term.

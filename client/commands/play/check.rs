@@ -267,7 +267,7 @@ mod tests {
             "no link",
             "not reached; 1 move so far",
             "not reached: line 4, \"time\": ",
-            "no level, but another story: \"Figure 8\"",
+            "not a level, but the story \"Figure 8\"",
             "the link is damaged",
         ]) {
             assert!(words.starts_with(expected), "{words}");

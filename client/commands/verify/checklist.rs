@@ -37,10 +37,10 @@ pub fn answers(logs: &Logs) -> [(&'static str, Observation); 6] {
     [
         ("an election happened", election(lines)),
         ("a split vote ended with a leader", split_vote(lines)),
-        ("a leader's stop was followed by another election", elections_after_stops(lines, &processes)),
-        ("a follower's stop left the leader as it was", follower_stopped(lines, &processes)),
-        ("each revived node follows and has everything", revived(lines, &processes)),
-        ("the entries appended are on all nodes", on_all_nodes(logs)),
+        ("a new leader was elected after the leader stopped", elections_after_stops(lines, &processes)),
+        ("the leader stayed when a follower stopped", follower_stopped(lines, &processes)),
+        ("each restarted node rejoined and caught up", revived(lines, &processes)),
+        ("all appended entries are on all nodes", on_all_nodes(logs)),
     ]
 }
 
@@ -97,13 +97,13 @@ fn elections_after_stops(lines: &[LogLine], processes: &[ProcessSpan]) -> Observ
         return match stops.first() {
             None => not_seen("no leader was stopped"),
             Some((process, _)) => {
-                Observation::NotSeen(format!("{} was stopped as leader, and no election follows", process.node))
+                Observation::NotSeen(format!("the leader {} was stopped, but no election follows", process.node))
             }
         };
     };
     let (old, new) = (&lines[process.last].event, &lines[next].event);
     let what = format!(
-        "{followed} of {} stops; {}, leader of t{}, prints nothing more, and {} leads t{}",
+        "{followed} of {} stops; {}, leader of t{}, goes silent, and {} leads t{}",
         stops.len(),
         old.node,
         old.term,
@@ -137,17 +137,17 @@ fn on_all_nodes(logs: &Logs) -> Observation {
     let behind: Vec<String> = through
         .iter()
         .filter(|(_, (index, _))| *index < most)
-        .map(|(node, (index, _))| format!("{node} has committed through {index} only"))
+        .map(|(node, (index, _))| format!("{node} has committed only through {index}"))
         .collect();
     if !behind.is_empty() {
         return Observation::NotSeen(format!("entry {most} is committed, but {}", behind.join(", ")));
     }
     match logs.silent().len() {
         0 => {
-            let what = format!("all {} nodes have committed all through entry {most}", through.len());
+            let what = format!("all {} nodes have committed through entry {most}", through.len());
             Observation::Seen { what, lines: through.values().filter_map(|(_, line)| *line).collect() }
         }
-        unheard => Observation::NotSeen(format!("{unheard} of {} nodes have no log here", unheard + through.len())),
+        unheard => Observation::NotSeen(format!("no log output from {unheard} of {} nodes", unheard + through.len())),
     }
 }
 
@@ -218,7 +218,7 @@ pub fn lagging(logs: &Logs) -> Vec<String> {
     lagging
         .map(|revival| {
             let place = logs.lines.get(revival.first).map(|line| logs.place(line.place)).unwrap_or_default();
-            format!("{} started again at {place} and never followed a leader", revival.node)
+            format!("{} restarted at {place} and never followed a leader", revival.node)
         })
         .collect()
 }
@@ -235,15 +235,15 @@ fn revived(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
         judged.iter().copied().filter(|revival| !revival.follows || revival.has.is_none()).collect();
     let soon = match names(&stopped).join(", ") {
         nodes if nodes.is_empty() => nodes,
-        nodes => format!("; stopped again before it could: {nodes}"),
+        nodes => format!("; stopped again before catching up: {nodes}"),
     };
     let count = judged.len();
     if count == 0 {
-        return Observation::NotSeen(format!("no node was revived{soon}"));
+        return Observation::NotSeen(format!("no node was restarted{soon}"));
     }
     if !lacking.is_empty() {
         return Observation::NotSeen(format!(
-            "{} of {count} revivals do not show it: {}{soon}",
+            "{} of {count} restarts do not show it: {}{soon}",
             lacking.len(),
             names(&lacking).join(", ")
         ));
@@ -251,7 +251,7 @@ fn revived(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let due = judged.iter().map(|revival| revival.due).max().unwrap_or(0);
     let nodes = names(&judged);
     let has = if nodes.len() > 1 { "have" } else { "has" };
-    let what = format!("{count} of {count} revivals; {} {has} all through entry {due} again{soon}", nodes.join(", "));
+    let what = format!("{count} of {count} restarts; {} {has} caught up through entry {due}{soon}", nodes.join(", "));
     Observation::Seen {
         what,
         lines: judged.iter().flat_map(|revival| [Some(revival.first), revival.has]).flatten().collect(),
@@ -289,8 +289,8 @@ fn follower_stopped(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
         let calm = end.role == Role::Follower && !between.iter().any(is_election);
         calm.then_some([process.last, process.last + 1 + leads, again])
     });
-    let Some(shown) = stop else { return not_seen("no follower was stopped and started again under one leader") };
+    let Some(shown) = stop else { return not_seen("no follower was stopped and restarted under the same leader") };
     let [node, leader, _] = shown.map(|line| &lines[line].event);
-    let what = format!("{} was down, and {} led t{} on", node.node, leader.node, leader.term);
+    let what = format!("{} was down, and {} stayed the leader of t{}", node.node, leader.node, leader.term);
     Observation::Seen { what, lines: shown.to_vec() }
 }

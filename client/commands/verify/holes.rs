@@ -17,7 +17,7 @@ pub fn first(logs: &Logs) -> Vec<String> {
     let more = holes.len().saturating_sub(MAX_HOLES);
     if more > 0 {
         holes.truncate(MAX_HOLES);
-        holes.push(format!("{more} more of that kind"));
+        holes.push(format!("{more} more like this"));
     }
     holes
 }
@@ -32,7 +32,7 @@ pub fn words(logs: &Logs, hole: &Hole) -> Option<String> {
         Hole::Missing { node, first, last, .. } => {
             format!("lines {first} to {last} of {node} are missing before {place}")
         }
-        Hole::Changed { node, .. } => format!("the line of {node} at {place} may not be as the node wrote it"),
+        Hole::Changed { node, .. } => format!("the line of {node} at {place} may have been altered"),
         Hole::StartsLate { node, .. } => format!("the log of {node} starts late, at {place}"),
         Hole::CutOff { .. } => return None,
     })

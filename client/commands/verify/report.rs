@@ -60,9 +60,8 @@ pub fn write(logs: &Logs, judgement: &Judgement, answers: &[(&str, Observation)]
     }
     if !judgement.holds() {
         report
-            .line("      Each FAIL shows the first contradiction; of the node whose line was wrong, only the term is");
-        report
-            .line("      known from there on, until its next lines show more. So each property gets its own verdict.");
+            .line("      Each FAIL shows the first violation. After it, only the term of the faulty node is trusted,");
+        report.line("      until its next lines show its state again. So each property gets its own result.");
     }
     report.line("");
     report.line("The lab's checklist");
@@ -90,24 +89,24 @@ fn header(logs: &Logs) -> String {
             let lines = logs.lines.len();
             format!("{lines} lines of {}, {from} to {to}; starts: {starts}, elections: {leaders}", nodes.join(", "))
         }
-        _ => "no line of a node".to_owned(),
+        _ => "no log lines".to_owned(),
     };
     if logs.skipped > 0 {
         // Writing to a String cannot fail.
-        let _ = write!(text, "; lines of other programs, skipped: {}", logs.skipped);
+        let _ = write!(text, "; lines from other programs skipped: {}", logs.skipped);
     }
     if logs.repeated > 0 {
-        let _ = write!(text, "; lines that came again, left out: {}", logs.repeated);
+        let _ = write!(text, "; duplicate lines skipped: {}", logs.repeated);
     }
     text
 }
 
 fn write_holes(report: &mut Report, logs: &Logs) {
     if let Some(nodes) = holes::silent(logs) {
-        report.line(&format!("hole  nothing of {nodes}: only what the others show of it is judged"));
+        report.line(&format!("hole  no log output from {nodes}: checked only through the other nodes"));
     }
     if logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster) {
-        report.line("hole  no PEER line shows that all of these nodes have met: those that have not are judged apart");
+        report.line("hole  no PEER line shows that all nodes were connected: unconnected nodes are checked separately");
     }
     holes::first(logs).iter().for_each(|hole| report.line(&format!("hole  {hole}")));
 }
@@ -117,10 +116,10 @@ fn judged(report: &mut Report, logs: &Logs, property: Property, found: &Verdict)
     match found {
         Verdict::Holds(times) => report.item("PASS", "32", &format!("{property:<64} {by}: {times}")),
         Verdict::NotSeen => {
-            report.item("----", "2", &format!("{property:<64} not judged: no {by} in these lines"));
+            report.item("----", "2", &format!("{property:<64} not checked: the output has no {by}"));
         }
         Verdict::Unjudged(broken) => {
-            let why = format!("cannot be judged: {}; one of these lines has no right mark", broken.why);
+            let why = format!("inconclusive: {}; one of these lines has no valid mark", broken.why);
             report.item("----", "33", &format!("{property}: {why}"));
             report.quotes(logs, broken);
         }

@@ -11,7 +11,7 @@ use super::{checklist, holes};
 const MUST_SHOW: [(Property, &str); 3] = [
     (Property::ElectionSafety, "no line shows a leader's election"),
     (Property::StateMachineSafety, "there is no COMMIT line"),
-    (Property::Heartbeats, "no leader's HEARTBEAT line is there"),
+    (Property::Heartbeats, "there is no HEARTBEAT line of a leader"),
 ];
 /// The most missing things that the verdict names.
 const MAX_NAMED: usize = 3;
@@ -28,24 +28,24 @@ pub fn verdict(logs: &Logs, judgement: &Judgement) -> (String, u8) {
     let broken = judgement.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
     match broken {
         0 => {}
-        1 => return ("FAIL: the protocol did not hold: 1 property is contradicted".to_owned(), 1),
-        _ => return (format!("FAIL: the protocol did not hold: {broken} properties are contradicted"), 1),
+        1 => return ("FAIL: the protocol did not hold: 1 property is violated".to_owned(), 1),
+        _ => return (format!("FAIL: the protocol did not hold: {broken} properties are violated"), 1),
     }
     let open: Vec<String> = judgement.unjudged().map(|(property, _)| property.to_string()).collect();
     if !open.is_empty() {
-        let why = "lines contradict each other that may not be as a node wrote them";
+        let why = "some lines contradict each other, but they may have been altered";
         return (format!("INCOMPLETE: {why}: {}", open.join("; ")), 3);
     }
     let missing = missing(logs, judgement);
     if missing.is_empty() {
-        return ("PASS: the protocol held in all that a whole run must show".to_owned(), 0);
+        return ("PASS: the protocol held, and the log output has no gaps".to_owned(), 0);
     }
     let more = match missing.len().saturating_sub(MAX_NAMED) {
         0 => String::new(),
         more => format!("; and {more} more"),
     };
     let named: Vec<&str> = missing.iter().take(MAX_NAMED).map(String::as_str).collect();
-    (format!("INCOMPLETE: nothing contradicts, but {}{more}", named.join("; ")), 3)
+    (format!("INCOMPLETE: no violation found, but {}{more}", named.join("; ")), 3)
 }
 
 /// The last line, if there are several runs.
@@ -64,7 +64,7 @@ pub fn of_runs(names: &[String], codes: &[u8]) -> String {
 /// What a whole run shows and these logs do not.
 fn missing(logs: &Logs, judgement: &Judgement) -> Vec<String> {
     let mut missing = Vec::new();
-    missing.extend(holes::silent(logs).map(|nodes| format!("there is no line of {nodes}")));
+    missing.extend(holes::silent(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, why) in MUST_SHOW {
         // A node alone has nobody to send a heartbeat to.
         let is_due = property != Property::Heartbeats || logs.size() != Some(1);

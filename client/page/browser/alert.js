@@ -24,7 +24,7 @@
     miss(since) { this.set('silence', `No news${since && ` since ${since}`}. The page tries again.`); }
 
     /** @param {string} why */
-    fail(why) { this.set('failure', `Something has failed here, so a part may be missing: ${why}. Cure: reload the page.`); }
+    fail(why) { this.set('failure', `Part of the page may be missing because of an error: ${why}. Reload the page.`); }
 
     /**
      * If there are both, the silence is shown.

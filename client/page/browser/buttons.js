@@ -66,7 +66,7 @@
         const item = make('li', send.state);
         const lead = fold.leader(state);
         const how = {
-          asked: lead ? (most ? `sent; node_${lead.id} leads` : 'waits for a majority; it goes on by itself') : 'waits for a leader; it goes on by itself',
+          asked: lead ? (most ? `sent; node_${lead.id} leads` : 'waits for a majority; retrying automatically') : 'waits for a leader; retrying automatically',
           ok: `ok ${send.id} after ${send.took < 1000 ? `${send.took} ms` : lasted(send.took)}`,
           failed: send.why,
         }[send.state];

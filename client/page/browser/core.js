@@ -48,7 +48,7 @@
   }
 
   async function unpack() {
-    if (!globalThis.WebAssembly || !globalThis.DecompressionStream) throw new Error('this browser is too old for this page: one of 2024 or newer will do');
+    if (!globalThis.WebAssembly || !globalThis.DecompressionStream) throw new Error('this page needs a browser from 2024 or later');
     const packed = Uint8Array.from(atob(document.getElementById('core').textContent), (char) => char.charCodeAt(0));
     const unpacked = new Blob([packed]).stream().pipeThrough(new DecompressionStream('gzip'));
     return WebAssembly.compile(await new Response(unpacked).arrayBuffer());
@@ -64,7 +64,7 @@
     try {
       return await new Promise((done, failed) => {
         worker.onmessage = ({ data }) => done(data);
-        worker.onerror = ({ message }) => failed(new Error(message || 'this browser starts no worker'));
+        worker.onerror = ({ message }) => failed(new Error(message || 'this browser cannot start a web worker'));
         setTimeout(() => failed(new Error(`the story takes longer than ${PATIENCE / 1000} s`)), PATIENCE);
         worker.postMessage(job);
       });

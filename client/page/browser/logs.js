@@ -120,7 +120,7 @@
       for (const [name, title] of [
         ['commit', 'committed and applied here through this index: a COMMIT line says both'],
         ['match', 'match_index: the leader knows that this node has everything through this index'],
-        ['next', 'next_index: the leader sends this node this entry next; those between match and next are under way'],
+        ['next', 'next_index: the leader sends this node this entry next; those between match and next are in flight'],
       ]) row.append(Object.assign(heading('col', name, name), { title }));
       return heads;
     }

@@ -54,8 +54,8 @@
 
   // The outcomes of a client's request that a node reports in a CLIENT line.
   const OUTCOMES = [
-    [/ redirected to node_\d+/, 'Only the leader takes strings. This node sends the client there.'],
-    [/ refused: no leader is known/, 'Only the leader takes strings, and this node knows of none. The client tries again.'],
+    [/ redirected to node_\d+/, 'Only the leader accepts strings. This node sends the client there.'],
+    [/ refused: no leader is known/, 'Only the leader accepts strings, and this node knows of none. The client tries again.'],
     [/ answered unknown: /, 'The node lost its leadership before the entry was committed. The next leader may keep the entry or remove it.'],
   ];
 
@@ -94,12 +94,12 @@
         : ['It is of an older term. A leader may commit such an entry only together with a later one of its own term, which a majority has on disk.', '§5.4.2']
       : ['The leader says that it is committed, so this node applies it to its store.', '§5.3']),
     truncate: (line) => [`It removes entries that were never committed${line.words ? ` (${line.words})` : ''}: ${line.why}. A leader's log wins.`, '§5.3, Figure 7'],
-    peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs a majority that can talk, not all.`, '§2'],
+    peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs only a connected majority.`, '§2'],
     made: (line) => [`It keeps the state through ${entry(line.last)} and removes the log before it.`, '§7'],
     installed: (line) => [`The leader's log does not reach back to what this node needs, so it takes the leader's snapshot through ${entry(line.last)}.`, '§7'],
     other: (line) => OUTCOMES.filter(([form]) => form.test(line.text)).map(([, words]) => [words, '§8'])[0],
-    error: () => ['Something is wrong: the line says what, where and the cure.', ''],
-    fault: () => ['Somebody ordered this fault, or its end. Nothing on the disk changes, so no fault can break the protocol.', '§2 (the failures Raft withstands)'],
+    error: () => ['An error. The line says what is wrong and how to fix it.', ''],
+    fault: () => ['Somebody injected or removed this fault. Nothing on the disk changes, so no fault can break the protocol.', '§2 (the failures Raft withstands)'],
     send: (line) => ({
       asked: [`A client asks for this ${line.words[0] === '"' ? 'string to be appended' : 'list to be changed'}. It finds the leader by itself, and sends it again after an election; its number makes sure that this is done once.`, '§8'],
       ok: ['A majority has it on disk: the client gets its answer.', '§8'],
@@ -119,20 +119,20 @@
     start: () => 'The process starts with an empty memory. The lab does not ask for the old strings again.',
     printed: () => 'The node prints this.',
     silent: () => 'Its own time has passed, and it has called nobody. Has a thread ended, or does it wait for an answer without a time limit?',
-    voteSelf: () => 'A node that hears no heartbeat for 6 to 10 s stands: it begins a new term, votes for itself, and asks the others for their vote.',
+    voteSelf: () => 'A node that hears no heartbeat for 6 to 10 s starts an election: it begins a new term, votes for itself, and asks the others for their vote.',
     granted: (line) => `It votes for ${name(line.peer)}. A node may vote only once in a term.`,
     denied: (line) => `It does not vote for ${name(line.peer)}. A node has one vote per term, and a candidate has given it to itself.`,
-    state: () => 'Its first heartbeat since it stood, or is_leader(), says that it leads. For that it needs two of the three votes, its own included.',
-    beatSent: () => 'The leader calls the others every 2 s, so that none of them stands.',
+    state: () => 'Its first heartbeat since the election, or is_leader(), says that it leads. For that it needs two of the three votes, its own included.',
+    beatSent: () => 'The leader calls the others every 2 s, so that none of them starts an election.',
     beatHeard: (line) => `It hears its leader, ${name(line.peer)}, and starts its election timer again. ${TERM}`,
     passes: (line) => (line.peer ? `It hears nothing from ${name(line.peer)}. Nodes may stop at any time, and the others go on.`
       : line.words ? 'The leader passes a client\'s string on to all followers that run.' : 'It calls another node.'),
     took: (line) => (!line.words ? 'It answers.'
       : line.peer ? `It ${line.yes ? 'takes' : 'does not take'} the string that ${name(line.peer)} passes on.`
         : 'The leader answers the client. True promises that a majority has the string.'),
-    raised: (line) => (line.peer === undefined ? 'The node prints an exception. One that nobody catches ends its thread, and what that thread did is over: its heartbeats, for example.'
+    raised: (line) => (line.peer === undefined ? 'The node prints an exception. An uncaught exception ends its thread and all its work, such as sending heartbeats.'
       : 'The method ends with an exception, and its caller gets that in place of an answer, as an xmlrpc.client.Fault.'),
-    fault: () => 'Somebody ordered this fault, or its end.',
+    fault: () => 'Somebody injected or removed this fault.',
     send: (line) => ({
       asked: 'A client looks for the leader with is_leader(), and gives it this string with leader_receive_log().',
       ok: 'The client hears that a majority has the string.',

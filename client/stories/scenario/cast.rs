@@ -51,7 +51,7 @@ impl Cast {
         let mut random = Random::from_os();
         let (block, cluster) = (0..2 * BLOCKS).find_map(|_| free_block(&mut random, size)).ok_or_else(|| {
             let last = FIRST_PORT + BLOCK * BLOCKS as u16;
-            Failure::NotDone(format!("no {size} ports in a row are free on 127.0.0.1 from {FIRST_PORT} to {last}"))
+            Failure::NotDone(format!("no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last}"))
         })?;
         let (sender, heard) = sync_channel(QUEUE);
         let own = OwnNodes { settings, processes: BTreeMap::new(), data: TempFolder::new()?, _block: block };

@@ -178,7 +178,7 @@ impl Interpreter<'_> {
         if self.past != EntryId::ZERO {
             let EntryId { index, term } = self.past;
             self.stage.narrator.say(&format!(
-                "These nodes have run before. What the story calls t1 is t{}, and its first entry has index {}.",
+                "This cluster has run before: the story's t1 is t{}, and its first entry has index {}.",
                 term + 1,
                 index + 1
             ))?;
@@ -349,7 +349,7 @@ impl Interpreter<'_> {
 
     fn statuses(&mut self) -> Played<Vec<NodeStatus>> {
         let nodes = self.stage.running();
-        self.stage.need("the nodes answer", &|stage| stage.statuses(&nodes))
+        self.stage.need("the nodes to answer", &|stage| stage.statuses(&nodes))
     }
 
     /// Waits until no new line comes. If the nodes answer late, the machine is busy, and this waits longer.
@@ -365,8 +365,7 @@ impl Interpreter<'_> {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                let why =
-                    "the nodes do not come to rest. Does another client use this cluster? Stop it while a story plays";
+                let why = "the cluster does not become idle. Stop other clients while a story runs";
                 return Err(Failure::NotDone(why.to_string()).into());
             }
         }
@@ -380,7 +379,7 @@ impl Interpreter<'_> {
     /// Waits until all nodes that can hear each other are connected.
     fn connected(&mut self) -> Played {
         let (nodes, cut) = (self.stage.running(), &self.cut);
-        self.stage.need("the nodes find each other", &|stage| {
+        self.stage.need("the nodes to connect", &|stage| {
             let is_fine = |status: &NodeStatus| {
                 let node = status.node;
                 let is_cut = |peer| cut.contains(&(node, peer)) || cut.contains(&(peer, node));
@@ -406,13 +405,13 @@ impl Interpreter<'_> {
         }
         // Voters refuse a pre-vote for two heartbeats after they have heard a leader (thesis §9.6).
         let (nodes, lease) = (self.stage.running(), self.stage.heartbeat * 2);
-        self.stage.need("nobody has heard a leader for two heartbeats", &|stage| {
+        self.stage.need("two heartbeat intervals without a leader", &|stage| {
             let is_over = |status: &NodeStatus| status.heard.is_none_or(|heard| heard > lease);
             stage.statuses(&nodes)?.iter().all(is_over).then_some(())
         })?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
         let stands = |event: &Event| event.role != Role::Follower && !matches!(event.fact, Fact::Fault { .. });
-        self.stage.need("the node stands for election", &|stage| stage.find(node, since, stands)).map(drop)
+        self.stage.need("the node to start an election", &|stage| stage.find(node, since, stands)).map(drop)
     }
 
     // ---- clients and claims --------------------------------------------------------------------
@@ -422,7 +421,7 @@ impl Interpreter<'_> {
         let since = self.stage.now()?;
         self.ask(node, says, request)?;
         let has = |event: &Event| event.node == node && matches!(event.fact, Fact::Append { .. });
-        self.stage.need("the node has the request", &|stage| {
+        self.stage.need("the node to receive the request", &|stage| {
             stage.run(since).any(|(_, event, _)| event.is_none_or(has)).then_some(())
         })
     }

@@ -27,13 +27,13 @@ impl Script {
             says => matches!(says, Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..)),
         };
         if let Some(line) = lines.iter().find(impossible) {
-            return Err(line.wrong("processes cannot do that; client play can"));
+            return Err(line.wrong("not supported with real processes; use client play"));
         }
         let lab = lines.iter().find_map(|line| match line.says {
             Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
             _ => None,
         });
-        let (size, pre_vote) = lab.ok_or("a story begins with its nodes, for instance: lab 3")?;
+        let (size, pre_vote) = lab.ok_or("a story must start with a lab command, like: lab 3")?;
         let mut sentence = String::new();
         if let Some(Instruction::Words(words)) = lines.first().map(|line| &line.says) {
             sentence = words.clone();

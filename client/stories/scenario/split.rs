@@ -69,7 +69,7 @@ impl SplitVote {
         let polled = ask_all(options, ATTEMPT.min(options.timeout));
         let leader = leader(answers(&polled)).map(|status| status.node);
         if let Some(leader) = leader.filter(|leader| named.contains(leader)) {
-            return Err(Failure::Usage(format!("split-vote: {leader} leads: name two of the others, or nobody")));
+            return Err(Failure::Usage(format!("split-vote: {leader} is the leader; name two followers, or no nodes")));
         }
         let is_up = |node: &NodeId| answers(&polled).any(|status| status.node == *node);
         let others = options.cluster.members().map(|(node, _)| node).filter(|node| Some(*node) != leader);
@@ -78,9 +78,13 @@ impl SplitVote {
         let (candidates, voters): (Vec<NodeId>, Vec<NodeId>) = up.into_iter().partition(is_candidate);
         if candidates.len() < named.len().max(2) {
             let down: Vec<NodeId> = down.into_iter().filter(is_candidate).collect();
-            let cure = if down.is_empty() { "take three nodes or more".into() } else { options.runner().start(&down) };
-            let why = "it takes two nodes or more that run and do not lead";
-            return Err(Failure::NotDone(format!("split-vote: {why}. Cure: {cure}")));
+            let help = if down.is_empty() {
+                "use a cluster of at least three nodes".into()
+            } else {
+                options.runner().start(&down)
+            };
+            let why = "needs at least two running followers";
+            return Err(Failure::NotDone(format!("split-vote: {why}; help: {help}")));
         }
         Ok(SplitVote { leader, candidates, voters })
     }

@@ -108,7 +108,7 @@ impl Stage {
                 FeedItem::Ended(node, _) => {
                     if let Some(how) = self.cast.ended(node) {
                         let last = self.heard.iter().rev().find(|(of, _)| *of == node);
-                        let last = last.map_or("no line was heard".to_string(), |(_, line)| shown(line));
+                        let last = last.map_or("no line was received".to_string(), |(_, line)| shown(line));
                         return Err(Failure::NotDone(format!("{node} {how}; its last line: {last}")).into());
                     }
                 }
@@ -162,7 +162,7 @@ impl Stage {
             self.hear(LOOK)?;
             match attempt(self) {
                 Some(found) => return Ok(found),
-                None if late => return Err(Failure::NotDone(format!("waited in vain until {what}")).into()),
+                None if late => return Err(Failure::NotDone(format!("timed out waiting for {what}")).into()),
                 None => {}
             }
         }
@@ -212,14 +212,14 @@ impl Stage {
         }
         // `cast.has` is true until the last line of the process has come.
         let gone = |stage: &Stage, node: &NodeId| !stage.cast.has(*node) && stage.status(*node).is_none();
-        self.need("the killed nodes end", &|stage| nodes.iter().all(|node| gone(stage, node)).then_some(()))
+        self.need("the killed nodes to exit", &|stage| nodes.iter().all(|node| gone(stage, node)).then_some(()))
     }
 
     /// Starts dead nodes, with their old disks.
     pub fn start(&mut self, nodes: &[NodeId]) -> Played {
         nodes.iter().try_for_each(|node| self.cast.start(*node))?;
         let started = |event: &Event| matches!(event.fact, Fact::Start { .. });
-        self.need("the nodes answer after their start", &|stage| {
+        self.need("the restarted nodes to answer", &|stage| {
             stage.statuses(nodes)?;
             nodes.iter().try_for_each(|node| stage.find(*node, *stage.dead.get(node)?, started).map(drop))
         })?;
@@ -235,14 +235,14 @@ impl Stage {
             return Ok(self.heal()?);
         }
         nodes.iter().try_for_each(|node| self.cast.start(*node))?;
-        self.need("all nodes answer", &|stage| stage.statuses(&nodes)).map(drop)
+        self.need("all nodes to answer", &|stage| stage.statuses(&nodes)).map(drop)
     }
 
     /// Waits until all running nodes are in one term, follow the leader if there is one, and have all entries. Right
     /// after a partition they do not, and without their timers they never would.
     pub fn catch_up(&mut self) -> Played {
         let nodes = self.running();
-        let statuses = self.need("all nodes answer", &|stage| stage.statuses(&nodes))?;
+        let statuses = self.need("all nodes to answer", &|stage| stage.statuses(&nodes))?;
         let end = |status: &NodeStatus| (status.last.term, status.last.index);
         let newest = statuses.iter().map(end).max().unwrap_or_default();
         let have_caught_up = |all: &[NodeStatus]| {
@@ -254,8 +254,7 @@ impl Stage {
             return Ok(());
         }
         self.heal()?;
-        self.need("all nodes have caught up", &|stage| stage.statuses(&nodes).filter(|all| have_caught_up(all)))
-            .map(drop)
+        self.need("all nodes to catch up", &|stage| stage.statuses(&nodes).filter(|all| have_caught_up(all))).map(drop)
     }
 
     /// Ends own nodes, and heals given ones. Returns all lines of each node.
@@ -266,7 +265,7 @@ impl Stage {
         let nodes: Vec<NodeId> = self.all().collect();
         nodes.iter().for_each(|node| self.cast.kill(*node));
         // A failure here must not hide the result of the scenario.
-        let _ = self.need("they have ended", &|stage| nodes.iter().all(|node| !stage.cast.has(*node)).then_some(()));
+        let _ = self.need("the nodes to exit", &|stage| nodes.iter().all(|node| !stage.cast.has(*node)).then_some(()));
         let mut logs: BTreeMap<NodeId, String> = BTreeMap::new();
         for (node, line) in self.heard.iter().filter(|(node, _)| *node != CLIENT) {
             logs.entry(*node).or_default().push_str(&format!("{}\n", line.text()));

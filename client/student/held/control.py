@@ -13,7 +13,7 @@ import _socket
 from held.turns import real, turns
 
 # `watch` looks at a silent process every LOOK seconds. After LOOKS looks without any use of the
-# processor, the process waits in a way that is not held.
+# processor, the process waits in a way that the client cannot pause.
 LOOK, LOOKS = 0.1, 20
 # How many seconds a process may compute without a message.
 COMPUTES = 2.0
@@ -93,7 +93,7 @@ class Control:                          # pylint: disable=too-many-instance-attr
         turns.stops, turns.called, turns.did = words[3] == '1', False, False
 
     def watch(self) -> None:
-        """Reports a process that waits in a way that is not held, or computes too long."""
+        """Reports a process that waits in a way that the client cannot pause, or computes too long."""
         heard, still, first, before = -1, 0, 0.0, 0.0
         while still < LOOKS and before < first + COMPUTES:
             real.sleep(LOOK)
@@ -106,7 +106,7 @@ class Control:                          # pylint: disable=too-many-instance-attr
             still = 0 if computed > before + 0.002 else still + 1
             before = computed
         if still == LOOKS:
-            self.refuse('waits in a way that is not held',
+            self.refuse('waits in a way that the client cannot pause',
                         'Wait there with time, threading or select')
         self.refuse(f'computes for {COMPUTES:.0f} s',
                     'Compute less there, or sleep between two parts of it')

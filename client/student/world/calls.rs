@@ -39,7 +39,7 @@ impl World {
             let is_served =
                 matches!(state, NodeState::Played(_)) && self.nodes[&own].ports.contains_key(&(port, false));
             let remark = if is_served { &mut self.history.unseen } else { &mut self.history.other_port };
-            remark.get_or_insert_with(|| format!("{own} calls port {port}; the lab's is {PORT}"));
+            remark.get_or_insert_with(|| format!("{own} calls port {port}; the lab requires {PORT}"));
         }
         "refused".to_string()
     }

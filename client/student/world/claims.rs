@@ -40,7 +40,7 @@ impl ReadClaim for CallClaim {
     fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<CallClaim, String> {
         if let ["leader", node @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] {
             return match (never, node) {
-                (true, _) => Err("a leader is about this moment: write see leader, or never 1: leads".to_string()),
+                (true, _) => Err("leader refers to the current state: write see leader, or never 1: leads".to_string()),
                 (_, []) => Ok(CallClaim { never, by: None, what: What::Leader(None) }),
                 _ => Ok(CallClaim { never, by: None, what: What::Leader(Some(members.one_node(node)?)) }),
             };
@@ -51,12 +51,12 @@ impl ReadClaim for CallClaim {
         let (by, what) = match names[..] {
             ["*"] => (Some(members.all()), said(after)?),
             ["client"] => (None, appended(after)?),
-            ["judge"] => return Err("here the page itself marks what contradicts the lab".to_string()),
+            ["judge"] => return Err("not needed with Python nodes: the page highlights violations itself".to_string()),
             [first, ..] if named_node(first).is_some() => (Some(members.some_nodes(&names)?), said(after)?),
             _ => (None, said(text)?),
         };
         if matches!(what, What::Has(_)) && (never || by.is_none()) {
-            return Err("has is about some nodes at this moment: write see 2 3: has \"SET 5\"".to_string());
+            return Err("has refers to the current state of some nodes: write see 2 3: has \"SET 5\"".to_string());
         }
         Ok(CallClaim { never, by, what })
     }
@@ -82,8 +82,8 @@ fn said(text: &str) -> Result<What, String> {
     let answer = rest.rsplit_once(')').map(|(_, answer)| answer.trim());
     match (answer, text.split_whitespace().next()) {
         (Some(answer), _) if is_name && (answer.is_empty() || answer.starts_with('=')) => Ok(What::Call(plain(text))),
-        (_, Some(word)) => Err(format!("a student's node has no word {word}: {WORDS}")),
-        (_, None) => Err(format!("expected what a node says: {WORDS}")),
+        (_, Some(word)) => Err(format!("{word} is not allowed in a claim about Python nodes: {WORDS}")),
+        (_, None) => Err(format!("expected a claim: {WORDS}")),
     }
 }
 
@@ -92,9 +92,7 @@ fn appended(text: &str) -> Result<What, String> {
     let (request, answer) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), answer) {
         (Some(string), "ok" | "unknown") => Ok(What::Append(string.trim().to_string(), answer == "ok")),
-        _ => {
-            Err("a client hears True here, or something else: see client: append \"SET 5\" ok, or unknown".to_string())
-        }
+        _ => Err("with Python nodes a client gets ok or unknown: see client: append \"SET 5\" ok".to_string()),
     }
 }
 
@@ -147,7 +145,7 @@ impl CallClaim {
         for node in self.by.iter().flatten() {
             if !world.has(*node, string)? {
                 let why = match world.node(*node).runs() {
-                    true => format!("{node} has no {}, neither in memory nor in a file", quote(string)),
+                    true => format!("{node} does not have {} in memory or in a file", quote(string)),
                     false => format!("{node} is down"),
                 };
                 return Ok(Some(Finding::Broken(Vec::new(), why)));
@@ -249,13 +247,13 @@ mod tests {
     }
 
     #[test]
-    fn words_of_our_own_log_are_refused_with_a_cure() {
+    fn words_of_our_own_log_are_refused_with_a_fix() {
         for (text, why) in [
-            ("2: COMMIT", "a student's node has no word COMMIT: write leads, a call like"),
-            ("1: LEADER STATE", "no word LEADER"),
+            ("2: COMMIT", "COMMIT is not allowed in a claim about Python nodes: write leads, a call like"),
+            ("1: LEADER STATE", "LEADER is not allowed"),
             ("9: \"x\"", "expected a node, 1 to 3"),
-            ("1:", "expected what a node says"),
-            ("judge: one-vote", "the page itself marks"),
+            ("1:", "expected a claim"),
+            ("judge: one-vote", "the page highlights violations itself"),
             ("client: append \"SET 5\" redirect", "or unknown"),
             ("has \"SET 5\"", "write see 2 3: has"),
             ("1: has SET 5", "expected a string in quotation marks"),

@@ -19,7 +19,7 @@ fn wrong<T>(why: impl Into<String>) -> Result<T, Halt> {
 }
 
 fn cannot<T>(why: &str) -> Result<T, Halt> {
-    wrong(format!("not possible with a student's node: {why}"))
+    wrong(format!("not possible with Python nodes: {why}"))
 }
 
 impl World {
@@ -27,7 +27,7 @@ impl World {
         match says {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL)?,
-            Instruction::Lab { .. } => return wrong("a student's lab has three nodes, and no settings: lab 3"),
+            Instruction::Lab { .. } => return wrong("Python nodes always run as three nodes, without settings: lab 3"),
             Instruction::Timer(node) => self.timer(*node)?,
             Instruction::Run(time) => self.run(*time)?,
             Instruction::DeliverAll => self.deliver_all()?,
@@ -38,7 +38,7 @@ impl World {
             Instruction::Crash(nodes) => {
                 let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
                 if let Some(node) = nodes.iter().find(is_down) {
-                    return wrong(format!("{node} is down already"));
+                    return wrong(format!("{node} is already down"));
                 }
                 nodes.iter().for_each(|node| self.stop(*node));
             }
@@ -58,15 +58,15 @@ impl World {
                 self.ask(Who::Examiner, *node, "request_vote", vec![term, candidate])?;
             }
             Instruction::Play(node, manner) => self.play(*node, *manner),
-            Instruction::Duplicate(_) => return cannot("a call comes by a connection, and so never twice"),
-            Instruction::Snapshot(_) => return cannot("it has none"),
-            Instruction::Read(..) => return cannot("the lab has no call that reads"),
+            Instruction::Duplicate(_) => return cannot("a call uses a TCP connection, so it never arrives twice"),
+            Instruction::Snapshot(_) => return cannot("they have no snapshots"),
+            Instruction::Read(..) => return cannot("the lab has no call for reading"),
             Instruction::Write(node, Command::Append { text, .. }) => {
                 self.check_runs(*node)?;
                 self.ask(Who::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
             }
-            Instruction::Write(..) => return cannot("it has one log, and no keys"),
-            Instruction::Goal(..) => return cannot("levels are for the algorithm itself"),
+            Instruction::Write(..) => return cannot("they have one log, and no keys"),
+            Instruction::Goal(..) => return cannot("levels need the built-in nodes"),
         }
         self.end_line()
     }
@@ -80,9 +80,7 @@ impl World {
     pub fn check_runs(&mut self, id: NodeId) -> Result<(), Halt> {
         let runs = self.node(id).runs();
         match self.history.nodes.get(&id) {
-            Some(NodeState::Played(_)) => {
-                wrong(format!("the story itself plays {id}; restart {} starts your node", id.0))
-            }
+            Some(NodeState::Played(_)) => wrong(format!("the story simulates {id}; restart {} starts your node", id.0)),
             _ if !runs => wrong(format!("{id} is down")),
             _ => Ok(()),
         }
@@ -115,7 +113,7 @@ impl World {
             let next = self.under_way.remove(0);
             self.arrive(next)?;
         }
-        not_held(format!("the nodes are still not quiet after {MAX_AT_ONCE} messages"))
+        not_held(format!("messages are still in flight after {MAX_AT_ONCE} deliveries"))
     }
 
     fn take(&mut self, (links, place): &Messages) -> Result<Vec<HeldMessage>, Halt> {

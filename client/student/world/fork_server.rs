@@ -70,13 +70,14 @@ impl ForkServer {
         match answer.strip_prefix("lacks ") {
             _ if answer == "ready" => Ok(fork_server),
             Some(missing) => Err(Failure::NotDone(format!(
-                "this Python lacks what holds its threads ({missing}). Install another version: {VERSIONS} will do"
+                "this Python lacks functions that are needed to pause threads ({missing}). Install Python \
+                 {VERSIONS}"
             ))),
             None => {
                 let mut why = String::new();
                 let _ = fork_server.python.stderr.take().map(|mut stderr| stderr.read_to_string(&mut why));
-                let last = why.lines().last().unwrap_or("it ends without a word");
-                Err(Failure::NotDone(format!("python3 does not start: {last}. Python {VERSIONS} will do")))
+                let last = why.lines().last().unwrap_or("it exited without output");
+                Err(Failure::NotDone(format!("python3 does not start: {last}. Install Python {VERSIONS}")))
             }
         }
     }
@@ -84,7 +85,7 @@ impl ForkServer {
     /// Starts a node, and returns its process ID. A tab or an end of line would end a word.
     pub fn fork(&mut self, words: &[&str]) -> io::Result<u32> {
         if words.iter().any(|word| word.contains(['\t', '\n'])) {
-            return Err(io::Error::other("the path of the file has a tab or an end of line"));
+            return Err(io::Error::other("the path of the file contains a tab or a newline"));
         }
         self.send(&format!("start\t{}\n", words.join("\t")))?;
         self.answer()?.parse().map_err(|_| io::ErrorKind::UnexpectedEof.into())

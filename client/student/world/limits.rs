@@ -21,13 +21,13 @@ impl World {
         let Limits { bytes: max_bytes, prints: max_prints } = self.limits;
         let limit = match &self.counts {
             Counts { bytes, .. } if *bytes > max_bytes => {
-                format!("the nodes send and print more than {} MB: let them print less, or pause", max_bytes / MB)
+                format!("the nodes send and print more than {} MB: print less, or add a sleep", max_bytes / MB)
             }
             Counts { prints, .. } if *prints > max_prints => {
-                format!("the nodes print more than {max_prints} times: let them print less, or pause")
+                format!("the nodes print more than {max_prints} times: print less, or add a sleep")
             }
-            Counts { turns, .. } if *turns > MAX_TURNS => "the story takes too long: let less time pass".to_string(),
-            _ if self.under_way.len() > MAX_UNDER_WAY => format!("more than {MAX_UNDER_WAY} messages are under way"),
+            Counts { turns, .. } if *turns > MAX_TURNS => "the story takes too long: use a shorter run".to_string(),
+            _ if self.under_way.len() > MAX_UNDER_WAY => format!("more than {MAX_UNDER_WAY} messages are in flight"),
             _ => return Ok(()),
         };
         not_held(limit)

@@ -58,7 +58,7 @@ pub enum Halt {
 
 impl Halt {
     /// The first words of the message if a node cannot be held.
-    pub const VOID: &str = "Nothing is judged: ";
+    pub const VOID: &str = "Nothing was checked: ";
 }
 
 fn not_held<T>(why: impl fmt::Display) -> Result<T, Halt> {
@@ -153,7 +153,7 @@ pub struct World {
 
 impl World {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<World, Failure> {
-        let closed = |error| Failure::NotDone(format!("no port of 127.0.0.1 can be opened: {error}"));
+        let closed = |error| Failure::NotDone(format!("cannot open a port on 127.0.0.1: {error}"));
         Ok(World {
             listener: ControlListener::open().map_err(closed)?,
             fork_server: ForkServer::start(python)?,
@@ -197,7 +197,7 @@ impl World {
     /// Why no node runs any more. `None`: a node still runs.
     pub fn is_over(&self) -> Option<&str> {
         let raised = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
-        (!self.nodes.values().any(HeldNode::runs)).then(|| raised.unwrap_or("its nodes end at once"))
+        (!self.nodes.values().any(HeldNode::runs)).then(|| raised.unwrap_or("its nodes exit immediately"))
     }
 
     /// The common time, in seconds since the story began. Each later event has a later time.

@@ -24,7 +24,7 @@ impl World {
             let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.news.is_empty()) else { return Ok(()) };
             self.go(*id, node.now, false)?;
         }
-        not_held(format!("the nodes are still not quiet after {MAX_AT_ONCE} turns"))
+        not_held(format!("the nodes are still busy after {MAX_AT_ONCE} turns"))
     }
 
     /// Lets the node's own time pass up to this limit. With `stops`, it stops earlier when the node calls another one.
@@ -54,7 +54,7 @@ impl World {
             }
             return Ok(());
         }
-        not_held(format!("{id} is still not quiet after {MAX_AT_ONCE} turns"))
+        not_held(format!("{id} is still busy after {MAX_AT_ONCE} turns"))
     }
 
     /// Delivers the messages of the node to itself. Returns whether there were any.
@@ -131,7 +131,7 @@ impl World {
                 ProcessMessage::Closes { port, is_udp } => _ = self.node(id).ports.remove(&(port, is_udp)),
                 ProcessMessage::Seeks(other, port) => process.say(&self.look_for(id, process.pid, other, port)),
                 ProcessMessage::Forked(child) => {
-                    let begins = |why| not_held(format!("{id} starts a process that does not begin: {why}"));
+                    let begins = |why| not_held(format!("{id} cannot start a process: {why}"));
                     let child = self.listener.wait_for(child).or_else(begins)?;
                     self.node(id).processes.push(Some(child));
                     let place = self.node(id).processes.len() - 1;
@@ -246,7 +246,7 @@ impl World {
             match process.hear() {
                 ProcessMessage::Has(true) => return Ok(true),
                 ProcessMessage::Has(false) => {}
-                _ => return not_held(format!("the memory of {id} cannot be searched")),
+                _ => return not_held(format!("cannot search the memory of {id}")),
             }
         }
         Ok(false)

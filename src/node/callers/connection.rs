@@ -80,12 +80,12 @@ fn greet(caller: &Caller, reader: &mut LineReader<Patient>) -> Result<Option<Hel
     let stranger = |why| Err((ErrorCode::NotThisCluster, why));
     if hello.size != size {
         return stranger(format!(
-            "this cluster has {size} nodes, not {}: give all nodes the same settings",
+            "this cluster has {size} nodes, not {}; help: use the same settings on all nodes",
             hello.size
         ));
     }
     if hello.node == own {
-        return stranger(format!("this is {own} itself: give each node its own number and address"));
+        return stranger(format!("this is {own} itself; help: give each node its own number and address"));
     }
     let Some(link) = node.links.get(&hello.node) else {
         return stranger(node.cluster.no_member(hello.node));
@@ -99,7 +99,7 @@ fn greet(caller: &Caller, reader: &mut LineReader<Patient>) -> Result<Option<Hel
     }
     if let Some(other) = link.another_process(&hello) {
         let text = format!(
-            "two processes say that they are {}: one at {} with disk {}, one at {} with disk {}; end one",
+            "two processes claim to be {}: one at {} with disk {}, one at {} with disk {}; help: stop one of them",
             hello.node, other.address, other.hello.disk.id, caller.from, hello.disk.id
         );
         return Err((ErrorCode::OtherIdentity, text));
@@ -151,7 +151,7 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
                     hello = again;
                     Ok(Input::Hello { hello })
                 }
-                Ok(_) => break Some("the same connection says that it is another process".to_string()),
+                Ok(_) => break Some("the peer changed its identity on an open connection".to_string()),
                 Err(error) => Err(error),
             }
         } else {
@@ -166,7 +166,7 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
         node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
     }
     if let Some(wrong) = wrong {
-        caller.note(format!("{} sent what is no message: {wrong}; closed", hello.node));
+        caller.note(format!("{} sent an invalid message: {wrong}; connection closed", hello.node));
         caller.write_error(ErrorCode::BadRequest, &wrong);
         linger(&caller.stream);
     }
@@ -178,7 +178,8 @@ fn refuse_rival(caller: &Caller, hello: &Hello, stream: Arc<TcpStream>) {
     let (node, disk) = (hello.node, hello.disk.id);
     let other = stream.peer_addr().map_or("an unknown address".to_owned(), |address| address.to_string());
     let text = format!(
-        "two processes run as {node} with copies of one data directory (disk {disk}): one at {}, one at {other}; end one",
+        "two processes run as {node} with copies of one data directory (disk {disk}): one at {}, one at {other}; \
+         help: stop one of them",
         caller.from
     );
     caller.node.inbox.push(Incoming::Error { about: format!("two processes run as {node}"), text: text.clone() });

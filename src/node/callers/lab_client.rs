@@ -15,8 +15,8 @@ use crate::wire::lines::Budget;
 use crate::wire::slots::Slot;
 
 /// The answer to a person who opens the port in a browser.
-const HELP: &str = "a node serves no page; POST is for the XML-RPC calls is_leader and leader_receive_log. Cure: open the \
-                    address that docker compose up or client cluster prints";
+const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open the address that \
+ `docker compose up` or `client cluster` prints";
 
 /// Serves a connection that began with these bytes of a request.
 pub fn serve(caller: &Caller, begun: Vec<u8>, slot: &Slot) {
@@ -44,14 +44,14 @@ impl<'a> Service for LabClient<'a> {
     fn admit(&self, head: &Head) -> Result<CallMemory<'a>, Response> {
         let refuse = |refusal| self.refuse(&refusal);
         let members = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
-        caller::check(head, &members.collect::<Vec<_>>(), "ask for a node's name or address").map_err(refuse)?;
+        caller::check(head, &members.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
         if head.method != "POST" {
             return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
         }
         caller::check_content_type(head, "text/xml").map_err(refuse)?;
         let (lines, bytes) = (&*self.0.crowd.lines, head.longest_body().saturating_sub(SHORT_CALL));
         if !lines.take(bytes) {
-            let why = "the long lines of other clients take all the memory there is for them: try again later";
+            let why = "too many long requests at the same time; try again later";
             return Err(refuse(HttpError { status: 503, why: why.to_string() }));
         }
         Ok(CallMemory { lines, bytes })
@@ -88,14 +88,14 @@ impl LabClient<'_> {
     }
 
     fn note(&self, why: &str) {
-        self.0.note(format!("{} sent what is no request: {why}", self.0.from));
+        self.0.note(format!("{} sent an invalid request: {why}", self.0.from));
     }
 }
 
 fn request(call: MethodCall) -> Result<Request, String> {
     match (&*call.method, &*call.params) {
         ("is_leader", []) => Ok(Request::Status),
-        ("is_leader", params) => Err(format!("is_leader takes nothing: expected no parameter, got {}", params.len())),
+        ("is_leader", params) => Err(format!("is_leader takes no parameters, got {}", params.len())),
         ("leader_receive_log", [Value::Text(text)]) if text.len() > MAX_TEXT_BYTES => {
             Err(format!("expected a string of at most {MAX_TEXT_BYTES} bytes, got {}", text.len()))
         }
@@ -107,6 +107,6 @@ fn request(call: MethodCall) -> Result<Request, String> {
                 if params.len() == 1 { "another type".to_string() } else { format!("{} parameters", params.len()) };
             Err(format!("leader_receive_log takes one string: expected <string>, got {got}"))
         }
-        (method, _) => Err(format!("no method {}: expected is_leader or leader_receive_log", shorten(method))),
+        (method, _) => Err(format!("unknown method {}: expected is_leader or leader_receive_log", shorten(method))),
     }
 }

@@ -36,7 +36,7 @@ fn accept_for_ever(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots
                 // spin.
                 if error.raw_os_error().is_some_and(|code| NO_FILES.contains(&code)) {
                     slots.make_room();
-                    let text = format!("a connection cannot be accepted: {error}; see ulimit -n");
+                    let text = format!("cannot accept a connection: {error}; help: check ulimit -n");
                     node.inbox.try_push(Incoming::Error { about: "accept".to_string(), text });
                 }
                 thread::sleep(ACCEPT_PAUSE);

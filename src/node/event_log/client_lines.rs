@@ -49,7 +49,7 @@ impl ClientLines {
 
     fn above_the_pace(&self) -> Option<String> {
         let left_out = self.lines.checked_sub(CLIENT_EVENTS_PER_SECOND).filter(|left_out| *left_out > 0)?;
-        Some(format!("{left_out} more answers like these, not logged one by one"))
+        Some(format!("{left_out} similar answers were not logged"))
     }
 
     fn is_over(&self, now: Duration) -> bool {
@@ -71,7 +71,7 @@ mod tests {
         }
         assert!(shown.say(millis(20), "a", "x").is_none() && shown.say(millis(1020), "b", "x").is_none());
         assert!(shown.left_out(millis(900)).is_empty());
-        assert_eq!(shown.left_out(millis(1020)), ["2 more answers like these, not logged one by one"]);
+        assert_eq!(shown.left_out(millis(1020)), ["2 similar answers were not logged"]);
         assert!(shown.left_out(millis(5000)).is_empty());
         assert!(shown.say(millis(5000), "c", "x").is_some());
         assert_eq!(shown.left_out(millis(10_010)), ["x (19 times since this was logged last)"]);
@@ -83,7 +83,7 @@ mod tests {
         for about in [0, 0].into_iter().chain(1..CLIENT_EVENTS_PER_SECOND + 3) {
             shown.say(now, &about.to_string(), "x");
         }
-        let counts = ["x (once more since this was logged last)", "3 more answers like these, not logged one by one"];
+        let counts = ["x (once more since this was logged last)", "3 similar answers were not logged"];
         assert_eq!(shown.flush(), counts);
         assert!(shown.flush().is_empty() && shown.left_out(Duration::from_secs(60)).is_empty());
     }

@@ -28,12 +28,12 @@ fn start_again(mut program: Command, after: Duration) -> String {
 
     program.args(std::env::args_os().skip(1)).env(BACK_AFTER_MS, after.as_millis().to_string());
     let error = program.exec();
-    format!("it cannot start again: {}: {error}", program.get_program().display())
+    format!("cannot restart: {}: {error}", program.get_program().display())
 }
 
 #[cfg(not(unix))]
 fn start_again(_: Command, _: Duration) -> String {
-    "it cannot start again by itself on this system".to_string()
+    "automatic restart is not supported on this system".to_string()
 }
 
 /// Stays away if this process has replaced a crashed one. Returns for how long.

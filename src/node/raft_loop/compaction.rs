@@ -108,8 +108,9 @@ impl Compaction {
     fn not_made(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
         self.making = false;
         let DiskError { path, what, no_room: true, .. } = error else { return Err(error) };
-        let cure = "make room for it: the node goes on, and tries again when its log has grown as much again";
-        replica.report(Fact::Error { text: format!("{}: {what}; {cure}", path.display()) });
+        let help =
+            "help: free some disk space. The node keeps running, and retries when the log has grown by the same amount";
+        replica.report(Fact::Error { text: format!("{}: {what}; {help}", path.display()) });
         Ok(())
     }
 
@@ -129,7 +130,7 @@ impl Compaction {
                 // No follower gets it any more, so none complains of it while there is no room for the new one.
                 self.replace_file(None);
                 let text = format!(
-                    "the snapshot on this node's disk is damaged: {why}; a new snapshot is written from memory, but do not \
+                    "the snapshot on this node's disk is damaged: {why}; writing a new one from memory. Do not \
                      trust this disk"
                 );
                 replica.report(Fact::Error { text });
@@ -141,7 +142,7 @@ impl Compaction {
 
     /// Gives a piece of a leader's snapshot to the thread. If that fails, the algorithm must know.
     pub fn store_chunk(&self, chunk: StoreChunk) -> Option<Input> {
-        let (meta, why) = (chunk.meta, "too much waits to be stored".to_string());
+        let (meta, why) = (chunk.meta, "too many chunks are waiting for the disk".to_string());
         (!self.jobs.try_push(Job::Store(chunk))).then_some(Input::SnapshotBroken { meta, why })
     }
 

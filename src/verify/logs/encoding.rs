@@ -18,12 +18,12 @@ const OTHERS: [(&[u8], &str); 11] = [
     (b"\xfd7zXZ", "compressed by xz: unpack it first (unxz)"),
     (b"BZh", "compressed by bzip2: unpack it first (bunzip2)"),
     (b"PK\x03\x04", "a zip archive: unpack it first (unzip)"),
-    (b"\x89PNG", "a picture: save the lines as text"),
-    (b"\xff\xd8\xff", "a picture: save the lines as text"),
-    (b"GIF8", "a picture: save the lines as text"),
-    (b"RIFF", "a picture or a sound: save the lines as text"),
-    (b"%PDF", "a PDF: save the lines as text"),
-    (b"\x7fELF", "a program: give the lines that the program printed"),
+    (b"\x89PNG", "an image: save the log output as text"),
+    (b"\xff\xd8\xff", "an image: save the log output as text"),
+    (b"GIF8", "an image: save the log output as text"),
+    (b"RIFF", "an image or audio: save the log output as text"),
+    (b"%PDF", "a PDF: save the log output as text"),
+    (b"\x7fELF", "an executable: pass its log output instead"),
 ];
 
 pub fn kind(head: &[u8]) -> Kind {

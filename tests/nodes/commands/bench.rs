@@ -51,7 +51,7 @@ fn what_it_counts_is_in_the_log_and_its_history_has_each_operation() {
 fn without_a_cluster_it_says_so() {
     let output = bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("no operation was done: no leader"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("no request succeeded: no leader"), "{}", text(&output.stderr));
     for wrong in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
         assert_eq!(bench("127.0.0.1:1", &wrong).status.code(), Some(2), "{wrong:?}");
     }

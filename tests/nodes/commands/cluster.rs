@@ -112,7 +112,7 @@ fn a_cluster_without_docker() {
     assert!(String::from_utf8_lossy(&hello.stdout).ends_with(" \"hello\"\n"), "{hello:?}");
 
     cluster.order(&format!("stop {leader}"));
-    cluster.wait_for(&["client", &format!("node_{leader} has ended (signal: 9")]);
+    cluster.wait_for(&["client", &format!("node_{leader} has exited (signal: 9")]);
     let during = cluster.ask(&["append", "during the outage"]);
     assert_eq!(during.status.code(), Some(0), "{during:?}");
     let status = cluster.ask(&["status"]);
@@ -125,7 +125,7 @@ fn a_cluster_without_docker() {
 
     // Both at once, as a script would.
     cluster.order("stop 1\nstart 1");
-    cluster.wait_for(&["client", "node_1 runs again"]);
+    cluster.wait_for(&["client", "node_1 restarted"]);
     cluster.wait_for(&["node_1  |", "START"]);
     cluster.wait_for(&["node_1  |", "COMMIT", "during the outage"]);
 
@@ -135,7 +135,7 @@ fn a_cluster_without_docker() {
     cluster.wait_for(&[&format!("export CLUSTER={}", cluster.places.clone())]);
     cluster.wait_for(&[&page]);
     cluster.order("dance 1");
-    cluster.wait_for(&["\"dance 1\" is not understood"]);
+    cluster.wait_for(&["unknown command \"dance 1\""]);
     let torn = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
     assert_eq!(cluster.printed.iter().find(torn), None);
     let processes = cluster.processes();
@@ -219,7 +219,7 @@ fn a_taken_port_is_named_before_anything_starts() {
     let output = client(&["cluster", "1", "--base-port", &port.to_string()]).output().unwrap();
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{why}");
-    assert!(why.contains(&format!("node_1 cannot listen at 127.0.0.1:{port}")) && why.contains("--base-port"), "{why}");
+    assert!(why.contains(&format!("node_1 cannot listen on 127.0.0.1:{port}")) && why.contains("--base-port"), "{why}");
     assert!(output.stdout.is_empty());
 }
 
@@ -256,7 +256,7 @@ fn its_nodes_are_the_program_that_it_is_even_after_another_took_its_place() {
     cluster.wait_for(&["candidate -> leader"]);
     fs::remove_file(&alone).unwrap();
     cluster.order("stop 1");
-    cluster.wait_for(&["client", "node_1 has ended"]);
+    cluster.wait_for(&["client", "node_1 has exited"]);
     cluster.order("start 1");
     cluster.wait_for(&["node_1  |", "START"]);
 }

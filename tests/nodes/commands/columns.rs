@@ -18,7 +18,7 @@ fn heartbeats(count: usize) -> String {
 }
 
 #[test]
-fn what_cannot_be_shown_is_said_with_the_cure() {
+fn what_cannot_be_shown_is_said_with_the_fix() {
     let directory = TempDir::new();
     let path = |name: &str| directory.path().join(name).display().to_string();
     let (log, page, other) = (path("node_2.log"), path("page.html"), path("other.txt"));
@@ -27,19 +27,20 @@ fn what_cannot_be_shown_is_said_with_the_cure() {
     fs::write(&log, &lines).unwrap();
     fs::write(&other, "hello\nworld\n").unwrap();
 
-    failed(&columns(&[]), 2, &["columns expects what the nodes printed: files, or - for standard input"]);
+    failed(&columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
     failed(&columns(&[&path("none")]), 2, &["cannot read", "none: "]);
-    failed(&columns(&[&other]), 1, &["other.txt holds no line of a node"]);
+    failed(&columns(&[&other]), 1, &["other.txt contains no log lines"]);
     failed(
         &columns(&[&log, "--from", "13:00"]),
         1,
-        &["nothing to show: the lines go from 12:00:00.000 to 12:00:20.999"],
+        &["nothing to show: the log output covers 12:00:00.000 to 12:00:20.999"],
     );
     failed(&columns(&[&log, "--to", "noon"]), 2, &["--to: expected a time of day like 12:00:07", "\"noon\""]);
     failed(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
     failed(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
 
-    let too_many = ["20001 rows", "more than 20000", "--no-heartbeats, which leaves 1", "12:00:00.000 to 12:00:20.999"];
+    let too_many =
+        ["20001 rows", "limit is 20000", "--no-heartbeats (remaining rows: 1)", "12:00:00.000 and 12:00:20.999"];
     failed(&columns(&[&log, "--html", &page]), 1, &too_many);
     assert!(fs::read(&page).is_err(), "nothing is written");
     let written = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");

@@ -12,7 +12,7 @@ fn client(lab: &Lab, arguments: &[&str]) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
-/// The output of a command that succeeds; standard error must be empty. A cure names the client as it was called.
+/// The output of a command that succeeds; standard error must be empty. A fix names the client as it was called.
 #[track_caller]
 fn done(lab: &Lab, arguments: &[&str]) -> String {
     let output = client(lab, arguments);
@@ -34,17 +34,21 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
     let lab = Lab::start(3);
     lab.wait_for_leader();
     for (arguments, order, what) in [
-        (&["cut", "2", "3"][..], "cut 2 3", "nothing passes between node_1 and node_2, node_3, until client heal"),
+        (
+            &["cut", "2", "3"][..],
+            "cut 2 3",
+            "nothing passes between node_1 and node_2, node_3, until you run `client heal`",
+        ),
         (&["cut", "--from", "node_2"], "cut --from 2", "what node_2 says does not arrive at node_1"),
         (&["cut", "2", "3", "--to"], "cut --to 2 3", "what node_1 says does not arrive at node_2, node_3"),
         (&["delay", "2", "20ms"], "delay 2 20ms", "arrives at node_2 20ms later"),
         (&["loss", "3", "5%"], "loss 3 5%", "of what node_1 says to node_3, 5% is lost"),
-        (&["hold", "2", "3"], "hold 2 3", "what node_1 says to node_2, node_3 waits, until client heal"),
+        (&["hold", "2", "3"], "hold 2 3", "what node_1 says to node_2, node_3 waits, until you run `client heal`"),
         (&["mark", "2"], "mark 2", "the next pass or lose means only what waits for node_2 now"),
         (&["pass", "2"], "pass 2", "what waits for node_2 arrives now"),
         (&["lose", "2"], "lose 2", "what waits for node_2 is lost"),
         (&["flow", "2"], "flow 2", "and nothing waits any more"),
-        (&["timer", "off"], "timer off", "the timers stand still, until client heal"),
+        (&["timer", "off"], "timer off", "the timers stand still, until you run `client heal`"),
         (&["timer", "on"], "timer on", "the timers go on"),
         (&["heal"], "heal", "everything passes again"),
         (&["timeout"], "timeout", "the election timer fires now"),
@@ -54,7 +58,7 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         let shown = done(&lab, &[&["fault", "1"], arguments].concat());
         let lines: Vec<_> = shown.lines().collect();
         assert!(lines[0].starts_with(&format!("node_1: {order}: ")) && lines[0].contains(what), "{shown}");
-        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it prints FAULT {order}; look for ")), "{shown}");
+        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {order}; look for ")), "{shown}");
         lab.wait_until(order, || {
             lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {order}: "))).cloned()
         });
@@ -74,14 +78,14 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         assert!(error.contains(why) && error.lines().count() == 1, "{arguments:?}: {error}");
     }
     let error = failed(&lab, &["fault", "1", "cut", "1"], 1);
-    assert!(error.contains("cut 1 was not done: refused: node_1 is this node itself"), "{error}");
+    assert!(error.contains("cut 1 failed: refused: node_1 is this node itself"), "{error}");
 
     for words in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
         done(&lab, &[&["fault", "1"], &words.split(' ').collect::<Vec<_>>()[..]].concat());
     }
-    let expected = "\nnode_1: cut 2 3: nothing passes between node_1 and node_2, node_3, until client heal\n\
-         node_1: delay 2 500ms: what node_1 says arrives at node_2 500ms later, until client heal\n\
-         node_1: loss 3 5%: of what node_1 says to node_3, 5% is lost, until client heal\n";
+    let expected = "\nnode_1: cut 2 3: nothing passes between node_1 and node_2, node_3, until you run `client heal`\n\
+         node_1: delay 2 500ms: what node_1 says arrives at node_2 500ms later, until you run `client heal`\n\
+         node_1: loss 3 5%: of what node_1 says to node_3, 5% is lost, until you run `client heal`\n";
     let status = done(&lab, &["status"]);
     assert!(status.ends_with(expected), "{status}");
     let json = done(&lab, &["status", "--json"]);
@@ -102,30 +106,33 @@ fn a_list_in_another_order_leads_to_the_right_nodes() {
     lab.wait_for_lines(1, "FAULT      loss 2 5%: ", 1);
     ask(&["append", "x", "--node", &leader.to_string()]);
     let cut = ask(&["partition", "1"]);
-    assert!(cut.contains("node_1 hears its own part only: heal, cut 2 3\n"), "{cut}");
+    assert!(cut.contains("node_1 reaches only its own group: heal, cut 2 3\n"), "{cut}");
     ask(&["heal"]);
     let copy = client(&lab, &["--cluster", &list, "log", "--node", "3"]);
-    assert!(String::from_utf8_lossy(&copy.stderr).starts_with("-- node_3's own copy"), "{copy:?}");
+    assert!(String::from_utf8_lossy(&copy.stderr).starts_with("-- node_3's local copy"), "{copy:?}");
     // The timers of a busy machine may fire late.
     assert!(ask(&["split-vote", "--delay", "500"]).contains(" have voted for themselves"));
 }
 
 #[test]
-fn nodes_without_leave_refuse_and_the_client_says_the_cure() {
+fn nodes_without_leave_refuse_and_the_client_says_the_fix() {
     let mut lab = Lab::start_with(3, &[("FAULTS", "off")]);
     let leader = lab.wait_for_leader();
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
         let error = failed(&lab, arguments, 1);
-        assert!(error.contains("start it with FAULTS=on or --faults on"), "{error}");
+        assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
     }
     let played = client(&lab, &["--cluster", &lab.peers(), "scenario", "split-vote"]);
-    let verdict = "FAIL split-vote: it could not be played: node_1: ";
+    let verdict = "FAIL split-vote: cannot run the story: node_1: ";
     assert!(String::from_utf8_lossy(&played.stdout).contains(verdict), "{played:?}");
     assert_eq!(lab.leader(), Some(leader));
     let follower = leader % 3 + 1;
     lab.kill(follower);
     let error = failed(&lab, &["split-vote"], 1);
-    assert!(error.ends_with(&format!("Cure: start {follower} in the terminal of client cluster\n")), "{error}");
+    assert!(
+        error.ends_with(&format!("help: type `start {follower}` in the terminal of `client cluster`\n")),
+        "{error}"
+    );
 }
 
 #[test]
@@ -140,11 +147,8 @@ fn a_partition_and_its_end() {
     // An earlier partition leaves no trace.
     done(&lab, &["partition", &names(&[old])]);
     let shown = done(&lab, &["partition", &names(&small), &names(large)]);
-    assert!(
-        shown.contains("no majority: nothing is committed there") && shown.contains("a majority: it can elect"),
-        "{shown}"
-    );
-    assert_eq!(shown.matches("hears its own part only: heal, cut ").count(), 5, "{shown}");
+    assert!(shown.contains("no majority: cannot commit") && shown.contains("a majority: can elect"), "{shown}");
+    assert_eq!(shown.matches("reaches only its own group: heal, cut ").count(), 5, "{shown}");
     let new = lab.wait_until("the large part has a leader", || {
         large.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
     });
@@ -163,18 +167,19 @@ fn a_partition_and_its_end() {
     lab.kill(small[1]);
     let weak = client(&lab, &["partition", &names(&[small[0], small[1], large[0]])]);
     let weak = String::from_utf8_lossy(&weak.stdout);
-    assert!(weak.contains("a majority, but too few of its nodes run") && !weak.contains("can elect"), "{weak}");
+    assert!(weak.contains("a majority, but too few of its nodes are running") && !weak.contains("can elect"), "{weak}");
     let output = client(&lab, &["heal"]);
     let (shown, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(shown.matches(": healed").count(), 4, "{shown}");
-    assert!(error.contains(&format!("node_{} did nothing: connection refused", small[1])), "{error}");
+    assert!(error.contains(&format!("failed on node_{}: connection refused", small[1])), "{error}");
     lab.start_node(small[1]);
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
     assert_eq!(done(&lab, &["heal"]).matches(": healed").count(), 5);
     lab.judge();
 
-    for (arguments, why) in [(&["1,2", "2,3"][..], "named twice"), (&[], "at least two parts"), (&["6"], "from 1 to 5")]
+    for (arguments, why) in
+        [(&["1,2", "2,3"][..], "given twice"), (&[], "at least two groups"), (&["6"], "from 1 to 5")]
     {
         assert!(failed(&lab, &[&["partition"], arguments].concat(), 2).contains(why));
     }
@@ -199,10 +204,10 @@ fn a_split_vote_of_two_with_two_who_only_vote() {
     let leader = lab.wait_for_leader();
     let led = format!("{leader},{}", lab.others(leader)[0]);
     for (words, why) in [
-        ("1", "name two at least"),
-        ("1,1", "named twice"),
+        ("1", "expected at least two nodes"),
+        ("1,1", "given twice"),
         ("1,6", "from 1 to 5"),
-        (&led, "leads: name two of the others"),
+        (&led, "is the leader; name two followers"),
     ] {
         assert!(failed(&lab, &["split-vote", words], 2).contains(why));
     }

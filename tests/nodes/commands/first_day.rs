@@ -60,7 +60,7 @@ fn what_became_of_a_write_is_said_even_if_standard_output_is_full() {
 fn what_was_committed_is_said_though_nobody_reads_the_answers() {
     let input = TempDir::new();
     let path = input.path().join("input");
-    for (lines, code, rest) in [(1, 0, ""), (1000, 1, "; what follows was not sent")] {
+    for (lines, code, rest) in [(1, 0, ""), (1000, 1, "; the remaining lines were not sent")] {
         let node = leader();
         std::fs::write(&path, "line\n".repeat(lines)).unwrap();
         let mut command = command(&[&node.address], &["append", "-"]);
@@ -79,7 +79,7 @@ fn a_lone_dash_is_standard_input_and_after_a_double_dash_a_text() {
     let node = leader();
     done(&client(&[&node.address], &["append", "--", "-"]), "ok 2@1 \"-\"\n");
     for words in [["append", "-", "x"], ["append", "x", "-"]] {
-        failed(&client(&[&node.address], &words), 2, &["- stands alone", "after a lone --"]);
+        failed(&client(&[&node.address], &words), 2, &["- cannot be combined", "put -- before it"]);
     }
     let empty = fed(&node, &["append", "-"], b"");
     done(&empty, "");
@@ -154,7 +154,7 @@ fn waiting_is_said_and_what_an_end_would_mean() {
     });
     let output = client(&[&closing.address], &["--timeout", "4", "append", "x"]);
     let why = text(&output.stderr);
-    assert!(why.starts_with("client: no leader yet") && why.contains("\nclient: what was sent may still be"), "{why}");
+    assert!(why.starts_with("client: no leader yet") && why.contains("\nclient: the request may still be"), "{why}");
     // The client does not report a short wait.
     let output = client(&[&looking.address], &["--timeout", "1", "append", "x"]);
     assert!(!text(&output.stderr).contains(" yet"), "{output:?}");
@@ -197,12 +197,12 @@ fn a_write_to_one_node_goes_to_no_other() {
     let places = [leader.address.as_str(), &follower.address];
     for write in [&["append", "x"][..], &["put", "a", "x"], &["append", "--key", "a", "x"]] {
         let output = client(&places, &[write, &["--node", "2"]].concat());
-        failed(&output, 1, &["no node took it", "does not lead, node_1 does, and no other node was asked"]);
+        failed(&output, 1, &["no node accepted it", "is not the leader (node_1 is); no other node was tried"]);
     }
     assert!(leader.heard().iter().all(|line| line == "status"), "{:?}", leader.heard());
     done(&client(&places, &["append", "x", "--node=1"]), "ok 2@1 \"x\"\n");
     done(&client(&places, &["--node", "1", "append", "y"]), "ok 3@1 \"y\"\n");
-    failed(&client(&places, &["--stale", "append", "y"]), 2, &["unknown option \"--stale\" of append"]);
+    failed(&client(&places, &["--stale", "append", "y"]), 2, &["unknown option \"--stale\" for append"]);
     failed(&client(&places, &["append", "x", "--node", "3"]), 2, &["--node: expected a number from 1 to 2"]);
 }
 
@@ -255,7 +255,7 @@ fn a_person_at_the_port_is_answered() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
     let answer = lab.ask(1, "\n  \nhelp\nappend \"x\"").unwrap();
-    assert!(answer[0].starts_with("help one request a line: append \"text\""), "{answer:?}");
+    assert!(answer[0].starts_with("help one request per line: append \"text\""), "{answer:?}");
     assert!(answer[1].starts_with("ok "), "{answer:?}");
     assert!(lab.lines_with(1, "CLIENT").is_empty(), "an empty line is no error: {}", lab.story());
     let answer = lab.ask(1, "append \"x\" \"y\"").unwrap();

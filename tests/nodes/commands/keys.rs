@@ -67,7 +67,7 @@ fn what_is_not_confirmed_names_the_write_and_where_to_look() {
     failed(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
     let refusing = played(|_| say("error no-leader an election is on"));
     let output = client(&[&refusing.address], &["--timeout", "0.5", "put", "a", "x"]);
-    gave_up(&output, &["not confirmed: put \"a\" \"x\" (no node took it, so it is not in the log)"]);
+    gave_up(&output, &["not confirmed: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_list_is_read_from_the_leader_a_string_a_line() {
     let output = client(&places, &["get", "empty"]);
     done(&output, "");
     assert_eq!(text(&output.stderr), "-- \"empty\" has an empty list\n");
-    failed(&client(&places, &["get", "b"]), 1, &["there is no key \"b\"; ", " keys lists"]);
+    failed(&client(&places, &["get", "b"]), 1, &["no such key: \"b\"\nhelp: ", " keys` lists"]);
     let alone = Played::new(|_| say(&STATUS_2.replace("leader=node_1", "leader=none")));
     let output = client(&[&alone.address], &["--timeout", "0.5", "get", "a"]);
     gave_up(&output, &["no leader was found within 0.5 s", "--stale"]);
@@ -157,19 +157,18 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     let places = [nobody.as_str(), &follower.address, &other.address];
     let output = client(&places, &["get", "a", "--stale"]);
     done(&output, "\"old\"\n\"too\"\n");
-    let whose =
-        "-- node_2's own copy (follower of node_1, term 3): applied through 5, has heard no leader since it started\n";
+    let whose = "-- node_2's local copy (follower of node_1, term 3): applied through 5, has not heard from a leader since it started\n";
     assert_eq!(text(&output.stderr), whose);
     assert!(other.heard().iter().all(|line| line == "status"), "one copy is one node's");
     let output = client(&places, &["get", "a", "--node=1"]);
     done(&output, "\"old\"\n\"too\"\n");
-    let whose = "-- node_1's own copy (leader, term 3): applied through 7, heard a majority just now\n";
+    let whose = "-- node_1's local copy (leader, term 3): applied through 7, heard from a majority just now\n";
     assert_eq!(text(&output.stderr), whose);
     let gone = client(&places, &["--timeout=0.5", "get", "a", "--node=3"]);
-    gave_up(&gone, &["gave no answer within 0.5 s"]);
+    gave_up(&gone, &["did not answer within 0.5 s"]);
     let alone =
         client(&[places[0], &places[0].replace("127.0.0.1", "127.0.0.2")], &["--timeout=0.5", "keys", "--stale"]);
-    gave_up(&alone, &["no node gave an answer within 0.5 s", "connection refused", "Cure: start one"]);
+    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: to start one"]);
 }
 
 #[test]
@@ -184,7 +183,7 @@ fn a_copy_that_went_back_in_the_middle_is_said() {
     });
     let output = client(&[&node.address], &["log", "--stale"]);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), "2@1 \"a\"\n"));
-    assert!(text(&output.stderr).contains("started again while it was read"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("restarted during the read"), "{}", text(&output.stderr));
 }
 
 #[test]
@@ -223,9 +222,13 @@ fn a_node_that_nobody_refuses_is_trusted_or_missing() {
     let output = client(&places, &["--timeout", "1", "readmit", "3"]);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), ""));
     let shown: Vec<&str> = text(&output.stderr).lines().collect();
-    assert_eq!(shown.len(), 2, "{shown:?}");
-    assert_eq!(shown[0], "-- node_3 is not connected to node_1, the leader: waiting for it");
-    assert!(shown[1].starts_with("client: node_3 is not readmitted: it is not connected to node_1"), "{shown:?}");
+    assert_eq!(shown.len(), 3, "{shown:?}");
+    assert_eq!(shown[2], "help: type `start 3` in the terminal of `client cluster`, then try again");
+    assert_eq!(shown[0], "-- waiting for node_3 to connect to the leader, node_1");
+    assert!(
+        shown[1].starts_with("client: cannot readmit node_3: it is not connected to the leader, node_1"),
+        "{shown:?}"
+    );
 }
 
 #[test]
@@ -286,7 +289,7 @@ fn an_input_that_was_cut_off_goes_on_where_the_log_ends() {
     assert_eq!(strings, (1..=500).map(|n| format!("\"line {n}\"")).collect::<Vec<_>>());
     // Once more: the last answers are known, and nothing is appended.
     let again = start(&["append", "--resume", &way, "-"]).wait_with_output().unwrap();
-    assert_eq!(text(&again.stderr), "client: the first 436 lines are done\n");
+    assert_eq!(text(&again.stderr), "client: skipping the first 436 lines, which are already appended\n");
     assert_eq!(
         text(&again.stdout),
         text(&log.stdout).lines().skip(436).map(|line| format!("ok {line}\n")).collect::<String>()
@@ -294,5 +297,5 @@ fn an_input_that_was_cut_off_goes_on_where_the_log_ends() {
     assert_eq!(client(&[&peers], &["log"]).stdout, log.stdout);
     assert!((1..=3).any(|node| lab.lines_with(node, "CLIENT     append ").iter().any(|line| line.contains(" again"))));
     let never = client(&[&peers], &["append", "--resume", "17-x", "-"]);
-    failed(&never, 2, &["--resume: expected what append - has said", "\"17-x\""]);
+    failed(&never, 2, &["--resume: expected the session that append - printed", "\"17-x\""]);
 }

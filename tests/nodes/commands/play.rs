@@ -47,5 +47,5 @@ fn a_file_whose_name_looks_like_a_link_is_a_file() {
     assert!(address.ends_with("/#story.lab_20.3"), "{address}");
     let mut missing = Command::new(program("client"));
     let missing = missing.current_dir(folder.path()).args(["play", "node.py", "story.md"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&missing.stderr).contains("no file that can be read"), "{missing:?}");
+    assert!(String::from_utf8_lossy(&missing.stderr).contains("cannot be read as a file"), "{missing:?}");
 }

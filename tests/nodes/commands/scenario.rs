@@ -103,7 +103,7 @@ fn a_story_of_ones_own_is_played() {
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(1), "{shown}");
     let verdict = shown.lines().last().unwrap();
-    let why = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": this line came: ");
+    let why = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": found a matching line: ");
     assert!(verdict.starts_with(&why) && verdict.contains("APPEND     2@1 \"hello\" from client #"), "{verdict}");
 
     // As Windows saves it, through standard input.
@@ -179,19 +179,27 @@ fn what_cannot_be_played_is_refused() {
         (
             &["scenario", "20"],
             "",
-            "unknown scenario \"20\"; expected all, a number from 1 to 19, a file, or of typical-run",
+            "unknown scenario \"20\"; expected all, a number from 1 to 19, a file, or one of typical-run",
         ),
         (&["scenario", "mine.txt"], "", "mine.txt: "),
         (&["scenario", "-"], "lab 3\ntimer 4", "-: line 2, \"timer 4\": expected a node, 1 to 3, got \"4\""),
         (&["scenario", "-"], "lab 3\ncrash 1\ntimer 1", "-: line 3, \"timer 1\": node_1 is down"),
-        (&["scenario", "-"], "lab 3\ntimer 1\nduplicate 1->2", "line 3, \"duplicate 1->2\": processes cannot do that"),
+        (
+            &["scenario", "-"],
+            "lab 3\ntimer 1\nduplicate 1->2",
+            "line 3, \"duplicate 1->2\": not supported with real processes",
+        ),
         (&["scenario", "-"], &"x".repeat(70_000), "standard input is too long for a story"),
-        (&["scenario", "-"], "# nothing", "a story begins with its nodes, for instance: lab 3"),
-        (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote is played by 3 nodes, --cluster names 2"),
-        (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote is played by 3 nodes, --cluster names 2"),
+        (&["scenario", "-"], "# nothing", "a story must start with a lab command, like: lab 3"),
+        (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote needs 3 nodes, but --cluster has 2"),
+        (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote needs 3 nodes, but --cluster has 2"),
         (&["--cluster", "a:1,b:2,c:3", "scenario", "one-of-three"], "", "one-of-three needs nodes without pre-vote"),
-        (&["scenario", "split-vote", "--pre-vote", "off"], "", "--pre-vote: expected on, or of a --cluster off"),
-        (&["scenario", "split-vote", "--election-timeout-ms", "300-600"], "", "go together"),
+        (
+            &["scenario", "split-vote", "--pre-vote", "off"],
+            "",
+            "--pre-vote: expected on, or off together with --cluster",
+        ),
+        (&["scenario", "split-vote", "--election-timeout-ms", "300-600"], "", "must be used together"),
     ] {
         let refused = client(arguments, input.as_bytes());
         assert_eq!(refused.status.code(), Some(2), "{}", said(&refused));

@@ -106,7 +106,7 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
     cluster.wait_for(elected, &["HEARTBEAT ", " in "]);
     cluster.wait_until("the page in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
     cluster.types("stop 3\n");
-    let stopped = cluster.wait_for(elected, &["-- node_3 has ended"]);
+    let stopped = cluster.wait_for(elected, &["-- node_3 has exited"]);
     cluster.types("start 3\n");
     let started = cluster.wait_for(stopped, &["START node_3 of 3"]);
     // It may have been the leader, and may win the next election.
@@ -117,7 +117,7 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
     let rows = cluster.rows();
     let mut events = rows.iter().filter(|row| !row.starts_with("-- "));
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
-    let file = rows.iter().find_map(|row| row.strip_prefix("-- whole lines, for client verify, in ")).unwrap();
+    let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
     assert!(fs::read_to_string(file).unwrap().contains("\nclient  | node_3 is killed\n"));
     let verified = Command::new(program("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&verified.stdout);

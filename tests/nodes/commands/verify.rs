@@ -104,7 +104,7 @@ fn reports(input: &str, code: i32, parts: &[&str]) -> String {
 #[test]
 fn a_true_story_passes_and_the_checklist_is_seen() {
     let report =
-        reports(&marked(&story()), 0, &["\n(stdin): PASS: the protocol held in all that a whole run must show\n"]);
+        reports(&marked(&story()), 0, &["\n(stdin): PASS: the protocol held, and the log output has no gaps\n"]);
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
@@ -117,14 +117,14 @@ fn a_node_that_is_stopped_again_at_once() {
     let again = format!("log through 2@1 sum={}, disk 0000000000000001\n", sum(2));
     let start =
         format!("12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {again}12:00:17.001 node_1");
-    let shown = "of 1 revivals; node_1 has all through entry 3 again; stopped again before it could: node_1\n";
+    let shown = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
     reports(&marked(&story().replace("12:00:17.001 node_1", &start)), 0, &[shown]);
     // For good: the others go on for longer than it could be silent.
     let story = story();
     let (before, _) = story.split_once("12:00:17.002").unwrap();
     let until = |time: &str| marked(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
     reports(&until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
-    reports(&until("12:00:28.000"), 0, &["no node was revived; stopped again before it could: node_1\n"]);
+    reports(&until("12:00:28.000"), 0, &["no node was restarted; stopped again before catching up: node_1\n"]);
 }
 
 /// A property, a part of the story, and what takes its place, whose first line is false. Then an earlier line that it
@@ -191,7 +191,7 @@ fn a_false_line_breaks_its_property_and_is_shown_with_the_line_that_it_contradic
     for (property, old, new, earlier) in FALSE {
         let text = story().replacen(old, new, 1);
         let line = new.lines().next().unwrap_or_default();
-        let end = "\n(stdin): FAIL: the protocol did not hold: 1 property is contradicted\n";
+        let end = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
         let report = reports(&marked(&text), 1, &[&format!("\nFAIL  {property}"), end]);
         let place = |wanted: &&str| {
             let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(wanted)).unwrap();
@@ -211,7 +211,7 @@ fn a_lost_committed_entry() {
     let text =
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
     let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
-    reports(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is contradicted\n"]);
+    reports(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
     let text: String =
         story().split_inclusive('\n').filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1")).collect();
     let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
@@ -225,8 +225,8 @@ fn a_lost_committed_entry() {
 fn a_line_that_contradicts_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
     let text = story().replacen("12:00:16.003 node_2", line, 1);
-    let own = "FAIL  no line contradicts itself: a follower prints no such APPEND line\n";
-    let end = "(stdin): FAIL: the protocol did not hold: 3 properties are contradicted\n";
+    let own = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
+    let end = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
     let report = reports(&marked(&text), 1, &[own, "(and 2 more)", "Each FAIL shows the first", end]);
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }
@@ -239,19 +239,19 @@ fn what_is_missing_or_changed_is_named_with_its_place() {
     let late = late[late.find("12:00:08").unwrap()..].trim_end();
     let holes = [
         "hole  lines 1 to 7 of node_2 are missing before (stdin):1\n",
-        "hole  nothing of node_1, node_3: ",
-        "not seen  the entries appended are on all nodes: 2 of 3 nodes have no log here",
+        "hole  no log output from node_1, node_3: ",
+        "not seen  all appended entries are on all nodes: no log output from 2 of 3 nodes",
     ];
     reports(&late[..late.len() - 15], 3, &holes);
     let changed = all.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
-    reports(&changed, 3, &["hole  the line of node_1 at (stdin):28 may not be as the node wrote it"]);
+    reports(&changed, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
     // The lines in the manual are a part of one real run.
     let manual = reports(
         include_str!("../../../client/log.md"),
         3,
-        &["10 lines of node_1, node_2, node_3", "lines of other programs, skipped: "],
+        &["10 lines of node_1, node_2, node_3", "lines from other programs skipped: "],
     );
-    assert!(!manual.contains("as the node wrote it"), "{manual}");
+    assert!(!manual.contains("may have been altered"), "{manual}");
 }
 
 #[test]
@@ -262,16 +262,16 @@ fn wrong_usage_and_nothing_to_judge() {
     let story = story();
     let (one_line, ten_nodes) = (story.replace('\n', " "), story.lines().next().unwrap().replace("of 3", "of 10"));
     for (arguments, input, why) in [
-        (&[][..], "", "verify expects what the nodes printed: files, or - for standard input"),
+        (&[][..], "", "verify expects files with log output, or - for standard input"),
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
-        (&["-", "-"], "", "- is named twice"),
-        (&["-"], "", "(stdin) holds no line of a node: give what the nodes print"),
+        (&["-", "-"], "", "- is given twice"),
+        (&["-"], "", "(stdin) contains no log lines; save them with"),
         // Of docker-compose, when there is no container.
-        (&["-"], "Attaching to \n", "docker compose down deletes these lines"),
-        (&["-"], &one_line, "(stdin):1 has lost its line ends"),
-        (&["-"], &ten_nodes, "no line is as a node prints it, the first at (stdin):1"),
-        (&["-"], "GIF89a", "a picture"),
+        (&["-"], "Attaching to \n", "before `docker compose down` or a change"),
+        (&["-"], &one_line, "(stdin):1 has no newlines"),
+        (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
+        (&["-"], "GIF89a", "an image"),
         (&["-"], "%PDF-1.4", "a PDF"),
     ] {
         let (code, report, errors) = verify(arguments, input);
@@ -280,7 +280,7 @@ fn wrong_usage_and_nothing_to_judge() {
     }
     // The same log twice is one log.
     let (code, report, _) = verify(&[&log, "-"], &story);
-    assert!(code == Some(0) && report.contains("lines that came again, left out: "), "{report}");
+    assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
 }
 
 /// The verdict of several runs in one file is that of the worst.

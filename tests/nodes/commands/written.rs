@@ -43,7 +43,7 @@ fn what_another_has_written_stays() {
             ("--history", &["bench", "--history", &file]),
             ("--keep", &["scenario", "split-vote", "--keep", &folder]),
         ] {
-            failed(&client(&[&nobody], arguments), 2, &[flag, "node_2.log is there, and does not begin like "]);
+            failed(&client(&[&nobody], arguments), 2, &[flag, "node_2.log exists and is not "]);
             assert_eq!(fs::read_to_string(&file).unwrap(), text, "{flag}");
         }
     }
@@ -52,7 +52,7 @@ fn what_another_has_written_stays() {
     fs::write(&file, "").unwrap();
     let other = fs::File::open(&file).unwrap();
     other.lock().unwrap();
-    failed(&client(&[], &["exam", "--csv", &file, "node_B.py"]), 2, &["--csv", "is being written by another run"]);
+    failed(&client(&[], &["exam", "--csv", &file, "node_B.py"]), 2, &["--csv", "is being written by another process"]);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn an_older_output_is_replaced_when_the_new_one_is_whole() {
     fs::write(&nothing, "no line\n").unwrap();
     for old in PAGES.into_iter().chain([""]) {
         fs::write(&page, old).unwrap();
-        failed(&client(&[], &["columns", &nothing, "--html", &page]), 1, &["no line of a node"]);
+        failed(&client(&[], &["columns", &nothing, "--html", &page]), 1, &["no log lines"]);
         assert_eq!(fs::read_to_string(&page).unwrap(), old, "nothing was written");
         for _ in 0..2 {
             let said = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");

@@ -117,28 +117,29 @@ pub fn done(output: &Output, printed: &str) {
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), printed), "{}", text(&output.stderr));
 }
 
-/// It failed with this code and one line with these parts.
+/// It failed with this code and one line with these parts. A `help:` line may follow.
 #[track_caller]
 pub fn failed(output: &Output, code: i32, parts: &[&str]) {
-    assert_eq!(text(&output.stderr).lines().count(), 1, "one line: {}", text(&output.stderr));
+    let why = text(&output.stderr);
+    assert_eq!(why.replacen("\nhelp: ", " ", 1).lines().count(), 1, "one line: {why}");
     failed_with(output, code, parts);
 }
 
-/// It gave up: a line says what was not done, an indented one what happened at each node, the last one the cure.
+/// It gave up: a line says what was not done, an indented one what happened at each node, the last one the fix.
 #[track_caller]
 pub fn gave_up(output: &Output, parts: &[&str]) {
-    // A cure has the path of this program.
+    // A fix has the path of this program.
     let why = text(&output.stderr).replace(&program("client"), "client");
     // Before that it may have said what it waits for.
     let waits = |line: &&str| {
-        let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "what was sent may"];
+        let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
         starts.iter().any(|start| line.starts_with(&format!("client: {start}")))
     };
     let lines: Vec<&str> = why.lines().skip_while(waits).collect();
-    let [first, tried @ .., cure] = &lines[..] else { panic!("one line: {why}") };
+    let [first, tried @ .., help] = &lines[..] else { panic!("one line: {why}") };
     assert!(first.starts_with("client: ") && first.len() < 250, "{why}");
     assert!(!tried.is_empty() && tried.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{why}");
-    assert!(cure.contains("Cure: ") && cure.len() < 250, "{why}");
+    assert!(help.starts_with("help: ") && help.len() < 250, "{why}");
     failed_with(output, 1, parts);
 }
 

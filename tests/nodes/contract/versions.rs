@@ -75,7 +75,7 @@ fn the_client_works_with_nodes_of_a_later_version() {
     done(&client(&[&node.address], &["log"]), "2@1 \"a\"\n");
     failed(&client(&[&node.address], &["append", "x"]), 1, &["error too-hot it needs a rest"]);
     let table = client(&[&node.address], &["status"]);
-    let words = "\nnode_3 is marked asleep and is not trusted; cure: ask a client of the node's version\n";
+    let words = "\nnode_3 is marked asleep and is not trusted; help: use a client of the same version as the node\n";
     assert!(text(&table.stdout).ends_with(words), "{}", text(&table.stdout));
     assert!(
         text(&client(&[&node.address], &["status", "--json"]).stdout).contains(r#""untrusted":{"node_3":"asleep"}"#)
@@ -152,7 +152,7 @@ fn a_node_names_an_older_one_once() {
     let leader = lab.wait_for_leader();
     lab.wait_until("several attempts", || (refusals.load(Ordering::Relaxed) >= 6).then_some(()));
     for node in [1, 2] {
-        let words = "node_3 does not understand this node: it runs an earlier version of the program; update it";
+        let words = "node_3 runs an older version and does not understand this node; help: upgrade it";
         lab.wait_for_lines(node, words, 1);
         assert_eq!(lab.lines_with(node, words).len(), 1, "{}", lab.story());
     }

@@ -71,8 +71,8 @@ fn wrong_usage_is_one_line() {
     for (arguments, parts) in [
         (&["starts"][..], &["exam expects the Python file of a node"][..]),
         (&["starts", "god.py"], &["cannot read god.py", "No such file"]),
-        (&["starts", "empty"], &["empty holds no Python file"]),
-        (&["starts,vots", "good.py"], &["no check \"vots\"", "Did you mean votes?"]),
+        (&["starts", "empty"], &["empty contains no Python file"]),
+        (&["starts,vots", "good.py"], &["unknown check \"vots\"", "Did you mean votes?"]),
         (&["starts", "--jobs", "0", "good.py"], &["--jobs"]),
         (&["starts", "--csv", "none/grades.csv", "good.py"], &["cannot write none/grades.csv"]),
     ] {
@@ -93,7 +93,7 @@ fn what_is_no_node_fails_with_its_own_exception() {
     thread::scope(|scope| {
         for (name, code, said) in [
             ("colon.py", "import sys\ndef is_leader()\n", "cannot read the file"),
-            ("ends.py", "print('heartbeat')\n", "node_1 ends by itself\n"),
+            ("ends.py", "print('heartbeat')\n", "node_1 exits unexpectedly\n"),
             ("prints.py", PRINTS, "Is it for another lab?"),
             ("notebook.py", notebook, "the file is a notebook. Export it as a Python script"),
         ] {
@@ -123,8 +123,13 @@ fn the_exit_code_says_how_it_went() {
     assert_eq!(table(), "file,starts,ok,findings\r\nJane Doe.py,ok,1,\r\n");
     ends_with(&dir, &["starts", "--csv", "grades.csv", "--", "--good.py"], 0, "--good.py: all ok");
     assert_eq!(table(), "file,starts,ok,findings\r\n./--good.py,ok,1,\r\n");
-    ends_with(&dir, &["starts,votes", "--csv", "grades.csv", "port.py"], 3, "serves port 8000; the lab's is 1234");
-    let why = "starts: node_1 serves port 8000; the lab's is 1234; votes: needs nodes that start";
+    ends_with(
+        &dir,
+        &["starts,votes", "--csv", "grades.csv", "port.py"],
+        3,
+        "listens on port 8000; the lab requires 1234",
+    );
+    let why = "starts: node_1 listens on port 8000; the lab requires 1234; votes: needs nodes that start";
     assert_eq!(table(), format!("file,starts,votes,ok,findings\r\nport.py,-,-,0,{why}\r\n"));
 }
 

@@ -91,7 +91,7 @@ fn each_way_to_wait_is_held_or_named() {
     let wrong = each(&ways(named), JOBS, |(head, way)| {
         let (_, why) = head.split_once(": ").unwrap();
         let printed = play(&format!("{HEAD}{way}\n"), "lab 3\nrun 8s", false);
-        let is_named = printed.contains(&format!("Nothing is judged: node_1 {why}"));
+        let is_named = printed.contains(&format!("Nothing was checked: node_1 {why}"));
         (!is_named).then(|| format!("{head}\n{printed}"))
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -146,15 +146,15 @@ fn a_story_says_what_a_students_node_cannot_do() {
         return;
     }
     for (story, why) in [
-        ("lab 3\nsnapshot 1", "line 2, \"snapshot 1\": not possible with a student's node: it has none"),
-        ("lab 3\nread 1", "no call that reads"),
+        ("lab 3\nsnapshot 1", "line 2, \"snapshot 1\": not possible with Python nodes: they have no snapshots"),
+        ("lab 3\nread 1", "no call for reading"),
         ("lab 5", "three nodes"),
-        ("lab 3 pre-vote=off", "three nodes, and no settings"),
-        ("lab 3\nsee 2: COMMIT", "a student's node has no word COMMIT"),
-        ("lab 3\ndeliver 1->2", "no such message is under way"),
+        ("lab 3 pre-vote=off", "three nodes, without settings"),
+        ("lab 3\nsee 2: COMMIT", "COMMIT is not allowed in a claim about Python nodes"),
+        ("lab 3\ndeliver 1->2", "no such message is in flight"),
         ("lab 3\ncrash 1\ntimer 1", "node_1 is down"),
-        ("lab 3\nsee 1: is_leader() = True", "node_1 has printed no such line"),
-        ("lab 3\nsee 1: has \"SET 5\"", "node_1 has no \"SET 5\", neither in memory nor in a file"),
+        ("lab 3\nsee 1: is_leader() = True", "node_1 logged no matching line"),
+        ("lab 3\nsee 1: has \"SET 5\"", "node_1 does not have \"SET 5\" in memory or in a file"),
     ] {
         let printed = play(GOOD, story, false);
         assert!(printed.contains(why), "{story}: {printed}");
@@ -289,7 +289,7 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
         ("ServerProxy('http://node_2:1234').heartbeat('x' * 3000000)", "more than 2 MB"),
         (
             "for _ in range(1100): Thread(target=lambda: ServerProxy('http://node_2:1234').heartbeat('')).start()",
-            "more than 1000 messages are under way",
+            "more than 1000 messages are in flight",
         ),
     ] {
         let printed = play(&format!("{calls}{body}\n"), "lab 3\ntimer 1", false);

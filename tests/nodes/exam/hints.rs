@@ -29,14 +29,14 @@ fn the_report_names_the_cause() {
         ),
         (variant("missing_module"), "starts", "the lab forbids modules that are not part of Python"),
         (variant("counts_who_answers"), "honest-answers", "or compare with the nodes that answer?"),
-        (variant("needs_all_votes"), "split-vote", "with what does it compare their number?"),
-        (variant("constant_timeout"), "split-vote", "Does each election draw a new random timeout"),
+        (variant("needs_all_votes"), "split-vote", "what does it compare the count with?"),
+        (variant("constant_timeout"), "split-vote", "Does each election use a new random timeout"),
         (variant("heartbeat_clears_vote"), "votes", "Does heartbeat() clear the stored vote"),
         (variant("followers_keep_nothing"), "same-log", "What does heartbeat() do with its entry?"),
         (variant("leader_keeps_nothing"), "same-log", "the leader's own log?"),
-        (variant("second_replaces_first"), "same-log", "Does it replace the first one at the leader"),
+        (variant("second_replaces_first"), "same-log", "Does it replace the first at the leader"),
         (Variant { code: heartbeat_with_term, ..good("term") }, "mid-round", "the lab's call is heartbeat(ENTRY)"),
-        (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab's is 1234"),
+        (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab requires 1234"),
         (good_with("prints", prints), "dead-leader", "the nodes print more than 50000 times"),
     ];
     let wrong = each(&cases, 2, |(node, check, says)| {

@@ -91,7 +91,7 @@ fn a_students_file_runs_as_it_was_saved_last() {
     fs::write(&live.file, "def :").unwrap();
     live.order("start 2");
     live.wait(1, "node_2  | SyntaxError");
-    live.wait(1, "node_2 has ended");
+    live.wait(1, "node_2 has exited");
     live.append("ADD 1");
     fs::write(&live.file, quick().replace("runs, a follower", "is the new one, a follower")).unwrap();
     live.order("start 2");
@@ -120,7 +120,7 @@ fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_ter
         let text = live.text();
         assert!(text.contains("node_JaneDoe.py\", line ") && !text.contains("client.py"), "{text}");
         let row = format!(r#""kind":"raised","call":"{exception} (line "#);
-        let says = if code == &ends { "has ended with an exception" } else { "heartbeat() of node_" };
+        let says = if code == &ends { "died from an exception" } else { "heartbeat() of node_" };
         let began = Instant::now();
         let mut news = String::new();
         while !(news.contains(&row) && news.contains(says)) {
@@ -155,8 +155,8 @@ fn what_contradicts_the_lab_is_marked() {
     }
     thread::scope(|scope| {
         for (name, splits, mark) in [
-            ("string_never_sent", false, "though no follower took the string"),
-            ("string_to_one", false, "never gets it"),
+            ("string_never_sent", false, "though no follower accepted the string"),
+            ("string_to_one", false, "never receives it"),
             ("vote_by_candidate", true, "votes twice in term"),
             ("counts_answers", true, "leads, though both others refused"),
         ] {

@@ -44,7 +44,7 @@ fn nodes_are_told_apart(logs: &[(&'static str, &'static str, &str, &str)]) {
         let words = [keeps, drops].map(|name| verdicts.word(name, "same-log"));
         assert_eq!(words, ["ok", "FAIL"], "{keeps}: {}", verdicts.report);
     }
-    let question = "What happens to the pending entry when the second one comes?";
+    let question = "What happens to the pending entry when the second one arrives?";
     assert_eq!(verdicts.report.matches(question).count(), logs.len(), "{}", verdicts.report);
 }
 

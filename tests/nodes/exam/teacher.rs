@@ -61,7 +61,7 @@ fn each_student_has_a_row() {
     std::os::unix::fs::symlink("Ada Example_1", dir.path().join("in/link")).unwrap();
     let (report, table) = judged(&dir, "-", "in");
     let rows: Vec<&str> = table.lines().skip(1).collect();
-    let ends = "starts: node_1 ends by itself: the file has none of the lab's four calls. Is it for another lab?";
+    let ends = "starts: node_1 exits unexpectedly: the file has none of the lab's four calls. Is it for another lab?";
     let expected = [
         "in/Ada Example_1/node.py,ok,1,",
         "in/Ben_2,FAIL,0,starts: the folder holds no Python file",
@@ -71,7 +71,7 @@ fn each_student_has_a_row() {
         "in/Eva_5/venv/node.py,ok,1,",
     ];
     assert_eq!(rows, expected, "{report}");
-    assert!(report.contains("\nleft out (no request_vote): client.py, more/helper.py\n"), "{report}");
+    assert!(report.contains("\nskipped (no request_vote): client.py, more/helper.py\n"), "{report}");
     // A folder with files stands for these, as it always did.
     let (report, table) = judged(&dir, "-", "in/Dora_4");
     assert_eq!(table.lines().count(), 3, "{report}");
@@ -79,7 +79,7 @@ fn each_student_has_a_row() {
     let (report, table) = judged(&dir, "-", "in");
     assert_eq!(table, "file,starts,ok,findings\r\nin/node.py,ok,1,\r\n");
     assert!(
-        report.contains("the folders Ada Example_1, Ben_2, Cem_3, Dora_4, Eva_5. Name them to judge them"),
+        report.contains("the folders Ada Example_1, Ben_2, Cem_3, Dora_4, Eva_5, because there are Python files next to them; name them to test them"),
         "{report}"
     );
 }

@@ -152,7 +152,7 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
     let middle = browser.value(middle);
     assert!(middle.contains("node_1 became the leader of term 1") && !middle.contains("no majority"), "{middle}");
     let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
-    assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader takes"));
+    assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
     // The fault and the end of the process have the same millisecond.
     let crash = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },

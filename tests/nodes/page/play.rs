@@ -370,7 +370,8 @@ fn a_claim_is_a_tick_or_a_cross_and_leads_to_the_line_that_decides_it() {
     assert_eq!(browser.value(in_sight), "false");
     browser.press(ENTER);
     browser.wait(in_sight);
-    browser.wait("document.querySelector('#detail').textContent.includes('This does not hold: this line came: ')");
+    browser
+        .wait("document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')");
 
     // What the reader does next comes after the claim.
     click(&browser, "All messages arrive");
