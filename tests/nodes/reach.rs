@@ -135,9 +135,15 @@ fn giving_up_says_whether_the_string_may_still_be_committed() {
     let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", "0.5", "append", "x", "y"]);
     let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is running"];
     gave_up(&output, &parts);
-    let refusing = Played::with(STATUS_1, |line| match line {
+    // It steps down with its refusal. Otherwise a retry could be in flight at the timeout, and may still be committed.
+    let mut status = STATUS_1.to_string();
+    let refusing = Played::new(move |line| match line {
+        "status" => say(&status),
         "session" => Reply::Say(SESSION.to_string()),
-        _ => say("error no-leader an election is on"),
+        _ => {
+            status = STATUS_1.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
+            say("error no-leader an election is on")
+        }
     });
     let output = client(&[&refusing.address], &["--timeout", "0.5", "append", "x"]);
     gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
