@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::common::installed::skipped;
 use crate::common::{Connection, Lab, PATIENCE, PATIENT, limited, played, proc_figure, started_by};
 use crate::lab_client::{SET_5, answer};
 
@@ -193,7 +194,7 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
     assert!(pages > readers, "{pages} pages: nobody is shut out");
     assert_eq!(lab.leaders(), terms, "no election\n{}", lab.story());
     assert!(largest < 150 * 1024, "{largest} KiB");
-    // README says 100 ms; here other tests run beside it.
+    // The limit is generous, because other tests run at the same time.
     assert!(median < Duration::from_secs(1), "{median:?}");
     lab.judge();
 }
@@ -227,7 +228,7 @@ fn start_with_files(lab: &mut Lab, node: usize, files: &str) {
 fn a_node_that_may_start_no_more_threads_says_so() {
     const USER: u32 = 61_234;
     if Command::new("true").uid(USER).status().is_err() {
-        return eprintln!("skipped: only root can start a node as another user");
+        return skipped("the test of the thread limit is skipped: only root can start a node as another user");
     }
     let mut lab = Lab::prepare(3, &ALONE);
     let (command, data) = (lab.command(1), lab.data_dir(1));

@@ -2,12 +2,13 @@
 //! and answers what `client` itself answers. Where no compiler for it is installed, a line says that this is left out.
 //! PLAYGROUND=play.html tests a file that is there already.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::{env, fs};
 
 use crate::common::browser::Browser;
+use crate::common::installed::skipped;
 use crate::common::web::json::Json;
 use crate::common::web::member;
 use crate::common::{TempDir, program};
@@ -30,11 +31,7 @@ fn made(folder: &Path) -> Option<PathBuf> {
         .output();
     let library = compiler.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_string());
     if !library.is_ok_and(|library| Path::new(&library).is_dir()) {
-        // Not `eprintln`, which is shown only if a test fails.
-        let _ = writeln!(
-            io::stderr(),
-            "the test of the page as one file is left out: its compiler is not here; rustup target add wasm32-wasip1"
-        );
+        skipped("the test of the single-file page is skipped; to run it: rustup target add wasm32-wasip1");
         return None;
     }
     let output = playground(&["a page.html"], folder);

@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
 
+use crate::common::installed::skipped;
 use crate::common::played::*;
 use crate::common::{CALM, Lab, TempDir, free_port, program};
 use raft_lab::text::quote;
@@ -279,7 +280,9 @@ fn columns_are_as_wide_as_the_terminal() {
         script.args(["-qec", &line, "/dev/null"]).env_remove("COLUMNS").env("NO_COLOR", "1").stdin(Stdio::null());
         Some(String::from_utf8_lossy(&script.output().ok()?.stdout).into_owned())
     };
-    let Some(narrow) = shown("61") else { return eprintln!("SKIPPED: there is no script on this machine") };
+    let Some(narrow) = shown("61") else {
+        return skipped("the test of the terminal width is skipped: `script` is not installed");
+    };
     // The time, then three columns of 16 characters; or of 62.
     let names = |text: &str| text.lines().find(|line| line.starts_with("time (UTC)")).map(str::to_string);
     let width = |text: &str| names(text).and_then(|line| Some(line.find("node_2")? - line.find("node_1")?));

@@ -26,9 +26,12 @@ pub fn there_is(program: &str) -> bool {
     }
     assert!(env::var_os(variable).is_none(), "{variable} is set, but {program} cannot be started");
     if MISSING.lock().unwrap_or_else(PoisonError::into_inner).insert(name) {
-        // Not `eprintln`, which is shown only if a test fails.
-        let _ =
-            writeln!(io::stderr(), "the tests with {program} are skipped: it is not here; apt-get install {packages}");
+        skipped(&format!("the tests that need {program} are skipped; to install it: apt-get install {packages}"));
     }
     false
+}
+
+/// Reports a skipped test. `eprintln` would be shown only if the test fails.
+pub fn skipped(why: &str) {
+    let _ = writeln!(io::stderr(), "{why}");
 }
