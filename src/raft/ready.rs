@@ -150,7 +150,8 @@ pub enum Effect {
 ///    that follows may happen.
 /// 3. [`Unsynced::synced`] gives all the rest, in its order. A crash between any two of these is harmless.
 ///
-/// So a vote cannot leave before it is on disk: until then no code can reach its message.
+/// The types enforce this order of calls: a vote is out of reach until `synced` is called. They cannot prove that the
+/// caller has really synced; `node/raft_loop/mod.rs` is the only place where a real node calls it.
 ///
 /// ```compile_fail,E0616
 /// # use raft_lab::raft::ready::Ready;

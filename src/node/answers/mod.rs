@@ -2,8 +2,8 @@
 //! order of its requests.
 //!
 //! The raft loop writes them itself, once per turn. Handing them to the connection's thread would cost a wake-up for
-//! each, and with 64 clients a fifth of the throughput. A client that does not read must not hold up the loop. So after
-//! one short time-out a separate thread writes for it, until all is written or the client is given up.
+//! each. A client that does not read must not hold up the loop. So after one short time-out a separate thread writes
+//! for it, until all is written or the client is given up.
 
 pub mod reply;
 
