@@ -540,7 +540,7 @@ fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
     let taken = TcpListener::bind(("127.0.0.1", HTTP + 1)).unwrap_or_else(|error| panic!("{error}"));
     let up = output(&mut compose(&["up", "-d"]));
     let why = String::from_utf8_lossy(&up.stderr).into_owned();
-    assert!(!up.status.success() && why.contains("address already in use"), "README names these words: {why}");
+    assert!(!up.status.success() && why.contains("address already in use"), "the manual quotes this: {why}");
     lab.client(&["status"]);
     let ports = format!("{}-{}", HTTP + 20, HTTP + 22);
     said(compose(&["up", "-d"]).env("HTTP_PORTS", ports));

@@ -56,7 +56,7 @@ fn random_faults_lose_nothing_and_double_nothing() {
 }
 
 /// Kills, lost disks with `readmit`, and starts on the data directory of another cluster, whose lines are of another
-/// log. A disk is lost only when README's rule allows it.
+/// log. A disk is lost only when data.md's rule allows it.
 #[test]
 #[ignore = "long"]
 fn random_disks_lose_nothing_and_double_nothing() {

@@ -411,7 +411,7 @@ impl Lab {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
-    /// README's rule: every node is up, and every node trusts all. Then one disk may be lost.
+    /// data.md's rule: every node is up, and every node trusts all. Then one disk may be lost.
     pub fn wait_for_trust(&self) {
         let trusts_all = |node| {
             let status = self.status(node);
