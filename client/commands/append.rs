@@ -25,11 +25,12 @@ If TEXT is -, each line of standard input is appended, with up to 64 requests
 in flight.
 
 Options:
-  --key KEY          Append to the list of KEY instead, and create the key if
+  --key KEY          Append to the list under KEY instead, and create the key if
                      needed. All TEXT arguments go into one entry
   --node N           Send to node N only. Fails unless N is the leader
   --resume SESSION   Continue an interrupted `append -` without duplicates.
-                     Use the same input, and the last SESSION that it printed
+                     Give the same input again. SESSION is the last ID that the
+                     interrupted command printed
 
 Examples:
   client append \"SET 5\" \"ADD 1\"

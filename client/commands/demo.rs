@@ -23,8 +23,8 @@ Each run appends the strings again.
 
 Options:
   --pause SECONDS   Time between two strings (default 1)
-  --at-start        Append nothing if the log already has the strings. On a
-                    terminal, only print the client's help. Used by Compose
+  --at-start        For Compose: append the strings only if they are missing.
+                    If run on a terminal, print the help and append nothing
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
     // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.

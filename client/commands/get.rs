@@ -13,11 +13,11 @@ use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
     usage: "get [OPTIONS] KEY",
-    summary: "Print the list of a key",
+    summary: "Print the list stored under a key",
     help: concat!(
-        "Print the list of KEY, one quoted string per line. The result includes every
-write that was committed before the request. The exit code is 1 if the key does
-not exist.
+        "Print the list stored under KEY, one quoted string per line. The result includes
+every write that was committed before the request. The exit code is 1 if the key
+does not exist.
 
 Options:
 ",

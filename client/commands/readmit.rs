@@ -24,8 +24,9 @@ Start the node with an empty directory, then run:
   client readmit 3
   ok 12@4 node_3 is trusted again, with its new disk
 
-A majority must be running without node N. The node then receives the whole log,
-and votes again from the next term. It is safe to repeat the command.
+A majority of the cluster must be running, not counting node N. The node then
+receives the whole log, and votes again from the next term. It is safe to repeat
+the command.
 ",
     flags: &[],
     run: Needs::OnNodes(run),

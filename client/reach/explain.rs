@@ -63,7 +63,10 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
         _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
         (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client("heal")),
         (_, Runner::Compose) if stopped.len() == size => "help: no node is running. Run `docker compose up -d`".into(),
-        _ if stopped.len() == size => format!("help: no node is running. Run `client cluster`, or {start}"),
+        _ if stopped.len() == size => {
+            "help: no node is running. Run `client cluster`; if it is already running, type `start N` in its terminal"
+                .into()
+        }
         (1, _) => format!("help: no majority. Start {}: {start}", names.join(" or ")),
         _ => format!("help: no majority. Start {lacking} of {}: {start}", names.join(", ")),
     }

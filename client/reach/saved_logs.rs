@@ -51,8 +51,8 @@ pub fn nothing(logs: &Logs) -> String {
         }
         (None, None) => {
             return format!(
-                "{} contains no log lines; save them with `{save}` before `docker compose down` or a change of \
-                 settings deletes them",
+                "{} contains no log lines. Save the log output with `{save}`, and do that first: `docker compose \
+                 down` deletes it, and so does a change of settings",
                 logs.files.join(", ")
             );
         }

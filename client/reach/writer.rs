@@ -164,7 +164,7 @@ impl Writer {
                 let why = format!("not done: {}: {text}", in_short(&change));
                 return Err(Failure::Refused(match self.changes.taken() {
                     0 => why,
-                    more => format!("{why}; {more} later ones may still be committed"),
+                    more => format!("{why}; {more} of the following writes may still be committed"),
                 }));
             }
             Outcome::SessionExpired(change, text) => {
@@ -192,7 +192,8 @@ impl Writer {
             (1, 1) => "it may still be committed".to_string(),
             (taken, all) => format!("{taken} of {all} may still be committed"),
         };
-        Failure::NotDone(format!("not confirmed: {}{others} ({chance}): {why}", in_short(first)))
+        let outcome = if taken == 0 { "not written" } else { "not confirmed" };
+        Failure::NotDone(format!("{outcome}: {}{others} ({chance}): {why}", in_short(first)))
     }
 }
 

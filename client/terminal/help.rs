@@ -20,14 +20,15 @@ const OPTIONS: &str = "Options:
 ";
 
 const ENVIRONMENT: &str = "Environment:
-  CLUSTER        Default for --cluster. Both also accept 1=host:port,2=…
+  CLUSTER        Default for --cluster. The list can also have node numbers:
+                 1=host:port,2=host:port,…
   CLUSTER_SIZE   Number of nodes at node_1:1234, node_2:1234, … (default: ask
                  the nodes)
   NO_COLOR       Disable colours if set
 
 Exit codes:
   0   Success
-  1   Failure. After a write, the error says whether it may still be committed
+  1   Failure. The message says whether a failed write may still be committed
   2   Usage error
 ";
 

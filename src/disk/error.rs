@@ -28,7 +28,7 @@ impl std::error::Error for DiskError {}
 
 /// The fix when the rest of the cluster is well.
 const START_ANEW: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
- Docker: its volume), start with an empty one, and run `client readmit`";
+ Docker: its volume), start with an empty one, and run `client readmit N`";
 
 const RUN_ITS_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
 

@@ -83,7 +83,7 @@ impl Raft {
     pub(super) fn difference(&self, theirs: EntryId) -> String {
         match self.log.id(theirs.index).unwrap_or(self.log.base()) {
             mine if theirs.term == 0 => format!("{mine} is committed here, but the leader's log ends earlier"),
-            mine if mine == theirs => format!("both have {mine}, but with different strings before it"),
+            mine if mine == theirs => format!("both have {mine}, but with different strings at or before it"),
             mine => format!("{mine} is committed here, but the leader has {theirs}"),
         }
     }

@@ -95,7 +95,7 @@ impl Setting {
 const SETTINGS: [Setting; 11] = [
     Setting::new("--id", "NODE_ID", "N", "required").help("Number of this node; `node 1` is short for `node --id 1`"),
     Setting::new("--cluster-size", "CLUSTER_SIZE", "N", "3")
-        .help("Number of nodes, 1 to 9, at the addresses node_1:1234 … node_N:1234"),
+        .help("Number of nodes, 1 to 9 and preferably odd, at node_1:1234 … node_N:1234"),
     Setting::new("--peers", "PEERS", "1=HOST:PORT,2=HOST:PORT,…", "from --cluster-size")
         .help("Addresses of all nodes, including this one"),
     Setting::new("--listen", "LISTEN", "HOST:PORT", "0.0.0.0:<port from --peers>")
@@ -109,7 +109,7 @@ const SETTINGS: [Setting; 11] = [
     Setting::new("--pre-vote", "PRE_VOTE", "on|off", "on")
         .help("Before starting an election, ask whether the node could win it"),
     Setting::new("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "BYTES", "4194304")
-        .help("Take a snapshot when the log exceeds this size and twice the last snapshot"),
+        .help("Take a snapshot when the log exceeds both BYTES and 2 × the last snapshot"),
     Setting::new("--faults", "FAULTS", "on|off", "off")
         .help("Allow any client to inject faults; see `client fault --help`"),
     Setting::new("--color", "COLOR", "auto|always|never", "auto")
@@ -226,8 +226,8 @@ fn check(given: &Values, no_color: bool, stop_with_stdin: bool) -> Result<Settin
         given.read("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
     if heartbeat * 2 >= low {
         return Err(format!(
-            "{}: the heartbeat interval must be less than half of the lower bound of {}, got {heartbeat} ms and \
-             {low} ms; otherwise one lost heartbeat would start an election",
+            "{}: {heartbeat} ms is too long; it must be less than half of the minimum election timeout ({low} ms, from \
+             {}), so that one lost heartbeat starts no election",
             given.name("--heartbeat-interval-ms"),
             given.name("--election-timeout-ms")
         ));

@@ -64,8 +64,8 @@ fn settings_must_fit_together() {
         ),
         (
             &["1", "--heartbeat-interval-ms=3000"],
-            "--heartbeat-interval-ms: the heartbeat interval must be less than half of the lower bound of \
-             --election-timeout-ms, got 3000 ms and 6000 ms; otherwise one lost heartbeat would start an election",
+            "--heartbeat-interval-ms: 3000 ms is too long; it must be less than half of the minimum election timeout \
+             (6000 ms, from --election-timeout-ms), so that one lost heartbeat starts no election",
         ),
         (&["1", "--data-dir="], "--data-dir: expected a directory, got \"\""),
         (

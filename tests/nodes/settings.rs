@@ -44,7 +44,7 @@ fn each_wrong_setting_names_itself_what_was_given_and_what_is_allowed() {
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "10000-6000", "LOW < HIGH"),
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6-10 s", "LOW-HIGH in milliseconds"),
         ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "0", "milliseconds from 10 to"),
-        ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "3000", "less than half of the lower bound"),
+        ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "3000", "less than half of the minimum election timeout"),
         ("--pre-vote", "PRE_VOTE", "ON", "on or off"),
         ("--faults", "FAULTS", "yes", "on or off"),
         ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4k", "bytes from 256 to"),

@@ -122,7 +122,7 @@ fn a_node_in_a_long_sync_is_not_called_down_and_the_client_names_its_disk() {
     );
     let parts = ["(it may still be committed)", &leader, "help: the disk of node_"];
     gave_up(&output, &parts);
-    assert!(!errors.contains("majority") && !errors.contains("half"), "{errors}");
+    assert!(!errors.contains("majority"), "{errors}");
 
     let status = slow.client(&["status", "--json"]);
     let count = |part| text(&status.stdout).matches(part).count();

@@ -38,7 +38,7 @@ pub fn verdict(logs: &Logs, judgement: &Judgement) -> (String, u8) {
     }
     let missing = missing(logs, judgement);
     if missing.is_empty() {
-        return ("PASS: the protocol held, and the log output has no gaps".to_owned(), 0);
+        return ("PASS: the protocol held; no property is violated".to_owned(), 0);
     }
     let more = match missing.len().saturating_sub(MAX_NAMED) {
         0 => String::new(),

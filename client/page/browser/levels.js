@@ -44,7 +44,7 @@
    * Says that the page shows an earlier moment than the last one. `on.now()` goes to the last one.
    * @param {{now: () => void}} on
    */
-  const earlier = (on) => [make('span', 'not', 'This is an earlier moment. What you do now goes on from here. '), button('Back to the last one', on.now)];
+  const earlier = (on) => [make('span', 'not', 'This is an earlier moment. What you do now continues from here. '), button('Back to the last one', on.now)];
 
   /**
    * How far the reader has come to the goal, and the ways back. `on.undo(all)` takes back a move, or all.

@@ -135,8 +135,8 @@
     fault: () => 'Somebody injected or removed this fault.',
     send: (line) => ({
       asked: 'A client looks for the leader with is_leader(), and gives it this string with leader_receive_log().',
-      ok: 'The client hears that a majority has the string.',
-      failed: `The client hears no True: ${line.why}.`,
+      ok: 'The client is told that a majority has the string.',
+      failed: `The client does not get True: ${line.why}.`,
     })[line.state],
     webLost: (line) => `${name(line.peer)} is gone: ${line.why}. So are its strings, which it had in its memory alone.`,
     order: () => 'Asked for on this page.',

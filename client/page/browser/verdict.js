@@ -23,7 +23,7 @@
     if (error) return ['wait', error, error];
     if (unjudged && some(unjudged)) return ['wait', `lines are missing, so this cannot be checked: ${unjudged[0]}`, ''];
     const good = lab ? 'nothing contradicts the lab so far' : `all properties hold through ${through}`;
-    const words = (judged ? good : 'nothing to judge yet') + (remark ? `; ${remark}` : '');
+    const words = (judged ? good : 'nothing to check yet') + (remark ? `; ${remark}` : '');
     const source = lab ? '' : `${judged} of ${of} properties could be checked from ${lines} lines; client verify says the same`;
     return [judged && !remark ? 'good' : 'wait', words, source];
   }

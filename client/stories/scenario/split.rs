@@ -54,7 +54,7 @@ pub fn split_vote(options: &Options, named: &[NodeId], narrator: Narrator) -> Re
     let term = played.map_err(failure)? + 1;
     healed?;
     let began = Instant::now();
-    let won = stage.need("one of them is the first", &|stage| stage.leader().filter(|leader| leader.1 > term));
+    let won = stage.need("the next leader", &|stage| stage.leader().filter(|leader| leader.1 > term));
     let (leader, next) = won.map_err(failure)?;
     stage.narrator.print(&format!(
         "\nt{term} has no leader: {} have voted for themselves, nobody has a majority\n{leader} leads t{next}, {:.1} s later: \
@@ -99,7 +99,8 @@ impl SplitVote {
             lines.push(format!("partition {} | {}", leader.0, others.join(" ")));
         }
         lines.push(
-            "# The timers fire before any of these nodes hears of another. Each asks for the votes of all.".to_string(),
+            "# The timers fire before any of these nodes gets a vote request. Each asks for the votes of all."
+                .to_string(),
         );
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
         // Each voter first hears its own candidate: once for the pre-vote, and once for the vote.

@@ -135,7 +135,7 @@ fn a_cluster_without_docker() {
     cluster.wait_for(&[&format!("export CLUSTER={}", cluster.places.clone())]);
     cluster.wait_for(&[&page]);
     cluster.order("dance 1");
-    cluster.wait_for(&["unknown command \"dance 1\""]);
+    cluster.wait_for(&["invalid command \"dance 1\""]);
     let torn = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
     assert_eq!(cluster.printed.iter().find(torn), None);
     let processes = cluster.processes();

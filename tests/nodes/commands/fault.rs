@@ -37,23 +37,23 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         (
             &["cut", "2", "3"][..],
             "cut 2 3",
-            "nothing passes between node_1 and node_2, node_3, until you run `client heal`",
+            "messages between node_1 and node_2, node_3 are dropped, until you run `client heal`",
         ),
-        (&["cut", "--from", "node_2"], "cut --from 2", "what node_2 says does not arrive at node_1"),
-        (&["cut", "2", "3", "--to"], "cut --to 2 3", "what node_1 says does not arrive at node_2, node_3"),
-        (&["delay", "2", "20ms"], "delay 2 20ms", "arrives at node_2 20ms later"),
-        (&["loss", "3", "5%"], "loss 3 5%", "of what node_1 says to node_3, 5% is lost"),
-        (&["hold", "2", "3"], "hold 2 3", "what node_1 says to node_2, node_3 waits, until you run `client heal`"),
-        (&["mark", "2"], "mark 2", "the next pass or lose means only what waits for node_2 now"),
-        (&["pass", "2"], "pass 2", "what waits for node_2 arrives now"),
-        (&["lose", "2"], "lose 2", "what waits for node_2 is lost"),
-        (&["flow", "2"], "flow 2", "and nothing waits any more"),
-        (&["timer", "off"], "timer off", "the timers stand still, until you run `client heal`"),
-        (&["timer", "on"], "timer on", "the timers go on"),
-        (&["heal"], "heal", "everything passes again"),
+        (&["cut", "--from", "node_2"], "cut --from 2", "messages from node_2 are dropped"),
+        (&["cut", "2", "3", "--to"], "cut --to 2 3", "messages to node_2, node_3 are dropped"),
+        (&["delay", "2", "20ms"], "delay 2 20ms", "messages to node_2 are delayed"),
+        (&["loss", "3", "5%"], "loss 3 5%", "5% of the messages to node_3 are dropped"),
+        (&["hold", "2", "3"], "hold 2 3", "messages to node_2, node_3 are held, until you run `client heal`"),
+        (&["mark", "2"], "mark 2", "affects only the messages held so far"),
+        (&["pass", "2"], "pass 2", "held for node_2 are delivered"),
+        (&["lose", "2"], "lose 2", "held for node_2 are dropped"),
+        (&["flow", "2"], "flow 2", "and no longer held"),
+        (&["timer", "off"], "timer off", "the timers are paused, until you run `client heal`"),
+        (&["timer", "on"], "timer on", "the timers are resumed"),
+        (&["heal"], "heal", "faults are removed"),
         (&["timeout"], "timeout", "the election timer fires now"),
-        (&["pause", "10ms"], "pause 10ms", "the node does nothing for that time"),
-        (&["crash", "--for", "100ms"], "crash --for 100ms", "starts again after that time"),
+        (&["pause", "10ms"], "pause 10ms", "the node is frozen"),
+        (&["crash", "--for", "100ms"], "crash --for 100ms", "restarts after that time"),
     ] {
         let shown = done(&lab, &[&["fault", "1"], arguments].concat());
         let lines: Vec<_> = shown.lines().collect();
@@ -83,9 +83,9 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
     for words in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
         done(&lab, &[&["fault", "1"], &words.split(' ').collect::<Vec<_>>()[..]].concat());
     }
-    let expected = "\nnode_1: cut 2 3: nothing passes between node_1 and node_2, node_3, until you run `client heal`\n\
-         node_1: delay 2 500ms: what node_1 says arrives at node_2 500ms later, until you run `client heal`\n\
-         node_1: loss 3 5%: of what node_1 says to node_3, 5% is lost, until you run `client heal`\n";
+    let expected = "\nnode_1: cut 2 3: messages between node_1 and node_2, node_3 are dropped, until you run `client heal`\n\
+         node_1: delay 2 500ms: messages to node_2 are delayed, until you run `client heal`\n\
+         node_1: loss 3 5%: 5% of the messages to node_3 are dropped, until you run `client heal`\n";
     let status = done(&lab, &["status"]);
     assert!(status.ends_with(expected), "{status}");
     let json = done(&lab, &["status", "--json"]);

@@ -67,7 +67,7 @@ fn what_is_not_confirmed_names_the_write_and_where_to_look() {
     failed(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
     let refusing = played(|_| say("error no-leader an election is on"));
     let output = client(&[&refusing.address], &["--timeout", "0.5", "put", "a", "x"]);
-    gave_up(&output, &["not confirmed: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
+    gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
 
 #[test]

@@ -103,8 +103,7 @@ fn reports(input: &str, code: i32, parts: &[&str]) -> String {
 
 #[test]
 fn a_true_story_passes_and_the_checklist_is_seen() {
-    let report =
-        reports(&marked(&story()), 0, &["\n(stdin): PASS: the protocol held, and the log output has no gaps\n"]);
+    let report = reports(&marked(&story()), 0, &["\n(stdin): PASS: the protocol held; no property is violated\n"]);
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
@@ -266,9 +265,9 @@ fn wrong_usage_and_nothing_to_judge() {
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
         (&["-", "-"], "", "- is given twice"),
-        (&["-"], "", "(stdin) contains no log lines; save them with"),
+        (&["-"], "", "(stdin) contains no log lines. Save the log output with"),
         // Of docker-compose, when there is no container.
-        (&["-"], "Attaching to \n", "before `docker compose down` or a change"),
+        (&["-"], "Attaching to \n", "`docker compose down` deletes it"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
         (&["-"], "GIF89a", "an image"),

@@ -138,7 +138,7 @@ fn news_that_fail_are_named_and_the_page_goes_on() {
         (format!("lines: [{line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
     ] {
         browser.run(&format!("change = news => {{ change = later => later; return {{ ...news, {wrong} }} }}"));
-        browser.wait("document.querySelector('#alert').textContent.startsWith('Something has failed here')");
+        browser.wait("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
         browser.wait(shown);
         let text = format!("after {}", &wrong[..5]);
         send(&browser, &text);
@@ -214,7 +214,7 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
     browser.run(
         "document.querySelector('.keys input').value = 'k'; document.querySelector('.keys [type=button]').click()",
     );
-    let answer = "document.querySelector('#outcome').textContent.startsWith('there is no key')";
+    let answer = "document.querySelector('#outcome').textContent.startsWith('no such key')";
     browser.wait(answer);
     let node = leader % 3 + 1;
     lab.kill(node);

@@ -319,7 +319,7 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
 fn a_link_that_is_wrong_says_where_and_no_text_of_a_link_is_markup() {
     let Some(browser) = Browser::start() else { return };
     let _client = open_story(&browser, "#lab+3;timer+1;frobnicate;timer+2");
-    browser.wait(&format!("{STORY}.includes('line 3, \"frobnicate\": no such command')"));
+    browser.wait(&format!("{STORY}.includes('line 3, \"frobnicate\": unknown command')"));
     // What stands before it is there, and goes on.
     browser.wait(&signs("??"));
     click(&browser, "All messages arrive");

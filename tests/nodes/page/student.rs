@@ -112,7 +112,7 @@ fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
     // A link of somebody else, whatever its port.
     browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
-    browser.wait(&format!("{STORY}.includes('Two nodes stand in one term')"));
+    browser.wait(&format!("{STORY}.includes('Two nodes start an election in one term')"));
     // A story of the exam opens where it is wrong.
     let twice = good.replace("        return granted", "        return True");
     assert_ne!(twice, good);
