@@ -29,8 +29,8 @@ Options:
                      needed. All TEXT arguments go into one entry
   --node N           Send to node N only. Fails unless N is the leader
   --resume SESSION   Continue an interrupted `append -` without duplicates.
-                     Give the same input again. SESSION is the last ID that the
-                     interrupted command printed
+                     Give the same input again, and the last --resume option
+                     that the interrupted command printed
 
 Examples:
   client append \"SET 5\" \"ADD 1\"

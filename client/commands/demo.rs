@@ -23,8 +23,9 @@ Each run appends the strings again.
 
 Options:
   --pause SECONDS   Time between two strings (default 1)
-  --at-start        For Compose: append the strings only if they are missing.
-                    If run on a terminal, print the help and append nothing
+  --at-start        Used by Compose at startup. Without a terminal, append the
+                    strings unless they are already in the log. On a terminal,
+                    only print `client --help`
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
     // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.

@@ -51,8 +51,8 @@ pub fn nothing(logs: &Logs) -> String {
         }
         (None, None) => {
             return format!(
-                "{} contains no log lines. Save the log output with `{save}`, and do that first: `docker compose \
-                 down` deletes it, and so does a change of settings",
+                "{} contains no log lines. Save the log output with `{save}`. Do this before you run `docker compose \
+                 down` or restart with new settings: both discard the output",
                 logs.files.join(", ")
             );
         }

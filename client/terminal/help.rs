@@ -22,8 +22,8 @@ const OPTIONS: &str = "Options:
 const ENVIRONMENT: &str = "Environment:
   CLUSTER        Default for --cluster. The list can also have node numbers:
                  1=host:port,2=host:port,…
-  CLUSTER_SIZE   Number of nodes at node_1:1234, node_2:1234, … (default: ask
-                 the nodes)
+  CLUSTER_SIZE   Number of nodes; the client connects to node_1:1234,
+                 node_2:1234, … (default: the size that the cluster reports)
   NO_COLOR       Disable colours if set
 
 Exit codes:

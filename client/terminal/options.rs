@@ -309,7 +309,7 @@ fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
         false => format!("did you mean {}?", like.join(" or ")),
     };
     let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
-    let text = if takes_text { format!(". To use it as a string, write `-- {flag}`") } else { String::new() };
+    let text = if takes_text { format!(". To pass the text {flag:?}, write `-- {flag}`") } else { String::new() };
     format!("unknown option {flag:?} {place}; {meant}{text}")
 }
 

@@ -181,7 +181,7 @@ fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<(), Di
 fn check_owner(dir: &Path, found: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {
     if found.node != node {
         let what =
-            format!("this data directory belongs to {} of {}, but this is {node} of {size}", found.node, found.size);
+            format!("the data directory belongs to {} of {}, but this is {node} of {size}", found.node, found.size);
         let help = format!("start this node with --id {}, or choose another directory with --data-dir", found.node.0);
         return Err(DiskError::new(dir, what, help));
     }

@@ -108,8 +108,9 @@ const SETTINGS: [Setting; 11] = [
         .help("How often a leader sends heartbeats; must be less than half of LOW"),
     Setting::new("--pre-vote", "PRE_VOTE", "on|off", "on")
         .help("Before starting an election, ask whether the node could win it"),
-    Setting::new("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "BYTES", "4194304")
-        .help("Take a snapshot when the log exceeds both BYTES and 2 × the last snapshot"),
+    Setting::new("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "BYTES", "4194304").help(
+        "Take a snapshot when the log is larger than BYTES, and more than twice\n      the size of the last snapshot",
+    ),
     Setting::new("--faults", "FAULTS", "on|off", "off")
         .help("Allow any client to inject faults; see `client fault --help`"),
     Setting::new("--color", "COLOR", "auto|always|never", "auto")
@@ -227,7 +228,7 @@ fn check(given: &Values, no_color: bool, stop_with_stdin: bool) -> Result<Settin
     if heartbeat * 2 >= low {
         return Err(format!(
             "{}: {heartbeat} ms is too long; it must be less than half of the minimum election timeout ({low} ms, from \
-             {}), so that one lost heartbeat starts no election",
+             {}). Otherwise one lost heartbeat could start an election",
             given.name("--heartbeat-interval-ms"),
             given.name("--election-timeout-ms")
         ));

@@ -65,7 +65,7 @@ fn settings_must_fit_together() {
         (
             &["1", "--heartbeat-interval-ms=3000"],
             "--heartbeat-interval-ms: 3000 ms is too long; it must be less than half of the minimum election timeout \
-             (6000 ms, from --election-timeout-ms), so that one lost heartbeat starts no election",
+             (6000 ms, from --election-timeout-ms). Otherwise one lost heartbeat could start an election",
         ),
         (&["1", "--data-dir="], "--data-dir: expected a directory, got \"\""),
         (

@@ -267,7 +267,7 @@ fn wrong_usage_and_nothing_to_judge() {
         (&["-", "-"], "", "- is given twice"),
         (&["-"], "", "(stdin) contains no log lines. Save the log output with"),
         // Of docker-compose, when there is no container.
-        (&["-"], "Attaching to \n", "`docker compose down` deletes it"),
+        (&["-"], "Attaching to \n", "before you run `docker compose down`"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
         (&["-"], "GIF89a", "an image"),
