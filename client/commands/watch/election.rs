@@ -16,8 +16,15 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
     };
     let sets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
     let before = events().rfind(|(at, event)| *at < end && event.node == vote.node && sets_timer(event));
-    let since = before.map_or(0, |(at, _)| at);
-    events().find(|(at, event)| *at >= since && is_of_election(event)).map_or(end, |(at, _)| at)
+    let (since, term) = before.map_or((0, 0), |(at, event)| (at, event.term));
+    // A slow node may still vote in the previous election. A pre-vote is for the term after that of its line.
+    let is_later = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
+    let begins = events().find(|(at, event)| (since..end).contains(at) && is_of_election(event) && is_later(event));
+    begins.map_or(end, |(at, _)| at)
+}
+
+fn is_pre_vote(event: &Event) -> bool {
+    event.role == Role::PreCandidate || matches!(event.fact, Fact::Granted { pre: true, .. })
 }
 
 fn is_vote(event: &Event) -> bool {

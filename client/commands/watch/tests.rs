@@ -237,6 +237,10 @@ fn the_last_election_begins_with_its_first_timeout() {
     let earlier = "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
 23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
     assert_eq!(first(&format!("{earlier}{RUN}")).as_deref(), timeout);
+    // A slow node answers in the previous election after the next winner has got that leader's last heartbeat.
+    let late = "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
+23:47:26.000 node_3 t1  FOLLOWER  VOTE       granted to node_2\n23:47:26.965 node_1";
+    assert_eq!(first(&RUN.replace("23:47:26.965 node_1", late)).as_deref(), timeout);
     // The winner was restarted, and remembers nothing of it.
     let voter: Vec<&str> = RUN.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(first(&voter.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
