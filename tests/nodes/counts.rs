@@ -25,15 +25,16 @@ fn statuses(lab: &Lab) -> Vec<NodeStatus> {
     (1..=lab.size()).map(|node| status(lab, node)).collect()
 }
 
+/// Requests collect while a sync runs. Without a minimum time for it, a fast disk on a busy machine gets small batches.
 #[test]
+#[cfg(target_env = "gnu")] // LD_PRELOAD
 fn many_clients_share_their_syncs() {
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
-    let lab = Lab::start_with(3, &PATIENT);
-    let leader = lab.wait_for_leader();
-    lab.append("first");
-    lab.wait_for_equal_logs();
-    let before = statuses(&lab);
+    let slow = crate::slow_disk::SlowLab::start();
+    slow.set_sync(20);
+    let (lab, leader) = (&slow.lab, slow.leader);
+    let before = statuses(lab);
 
     let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();
     let ended: Vec<Result<(), String>> = thread::scope(|scope| {
@@ -54,7 +55,7 @@ fn many_clients_share_their_syncs() {
     }
     assert_eq!(lab.wait_for_equal_logs().len(), CLIENTS * APPENDS + 1);
 
-    for (before, after) in before.iter().zip(statuses(&lab)) {
+    for (before, after) in before.iter().zip(statuses(lab)) {
         let (syncs, entries) = (after.syncs - before.syncs, after.commit - before.commit);
         let ratio = syncs as f64 / entries as f64;
         println!("{} {}: {syncs} syncs for {entries} committed entries: {ratio:.3} each", after.node, after.role);

@@ -13,14 +13,14 @@ use crate::common::{Lab, TempDir, started_by};
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
 
 /// Three nodes whose disks the test can slow down.
-struct SlowLab {
-    lab: Lab,
+pub struct SlowLab {
+    pub lab: Lab,
     folder: TempDir,
-    leader: usize,
+    pub leader: usize,
 }
 
 impl SlowLab {
-    fn start() -> SlowLab {
+    pub fn start() -> SlowLab {
         let folder = TempDir::new();
         let library = folder.path().join("preload.so");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/slow_disk/preload.rs");
@@ -41,7 +41,7 @@ impl SlowLab {
         SlowLab { lab, folder, leader }
     }
 
-    fn set_sync(&self, millis: u64) {
+    pub fn set_sync(&self, millis: u64) {
         std::fs::write(self.folder.path().join("millis"), millis.to_string()).unwrap();
     }
 
