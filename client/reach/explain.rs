@@ -13,7 +13,8 @@ const NOWHERE: &str = "not found at any address of --cluster";
 
 /// What the client waits for, and which nodes are stopped.
 pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
-    let stopped = stopped(route, cluster);
+    let shown = |(node, address): (Option<NodeId>, &str)| node.map_or(address.to_string(), |node| node.to_string());
+    let stopped: Vec<String> = stopped(route, cluster).into_iter().map(shown).collect();
     let names_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let what = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
@@ -29,27 +30,17 @@ pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
     }
 }
 
-/// The nodes at whose addresses nothing runs. If the user's list is not in the order of the nodes, their addresses.
-fn stopped<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String> {
-    let in_order = is_in_order(route, cluster);
-    let stopped = cluster.members().zip(&route.endpoints().all).filter(|(_, endpoint)| is_stopped(route, endpoint));
-    stopped.map(|((node, address), _)| if in_order { node.to_string() } else { address.to_string() }).collect()
-}
-
-/// The same as node ids. `None`: the list is not in the order of the nodes, so their ids are unknown.
-fn stopped_ids<C>(route: &Route<C>, cluster: &Cluster) -> Option<Vec<NodeId>> {
-    let stopped = cluster.members().zip(&route.endpoints().all).filter(|(_, endpoint)| is_stopped(route, endpoint));
-    is_in_order(route, cluster).then(|| stopped.map(|((node, _), _)| node).collect())
-}
-
-fn is_in_order<C>(route: &Route<C>, cluster: &Cluster) -> bool {
-    let mut listed = cluster.members().zip(&route.endpoints().all);
-    listed.all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node))
-}
-
-fn is_stopped<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> bool {
-    let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
-    !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
+/// The addresses at which nothing runs, each with its node. That is unknown if the user's list is not in the order of
+/// the nodes.
+fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str)> {
+    let listed = || cluster.members().zip(&route.endpoints().all);
+    let in_order = listed().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
+    let is_stopped = |endpoint: &Endpoint<C>| {
+        let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
+        !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
+    };
+    let stopped = listed().filter(|(_, endpoint)| is_stopped(endpoint));
+    stopped.map(|((node, address), _)| (in_order.then_some(node), address)).collect()
 }
 
 /// The `help:` line for a cluster without a leader. It suggests starting nodes if too many are known to be stopped.
@@ -87,7 +78,8 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         Audience::Http => ("; ", "; "),
     };
     let start = |node| options.runner().start(&[node]);
-    let no_majority = || majority_help(options, &stopped_ids(route, &options.cluster).unwrap_or_default());
+    let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
+    let no_majority = || majority_help(options, &stopped);
     let (outcome, help) = match route.whom {
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
