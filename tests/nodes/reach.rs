@@ -316,7 +316,7 @@ fn status_keeps_the_row_of_a_dead_node() {
 fn status_without_any_node_is_a_failure_with_its_rows() {
     let places = [nobody(), nobody()];
     let output = client(&[&places[0], &places[1]], &["status"]);
-    failed(&output, 1, &["no node answered", "help: "]);
+    failed(&output, 1, &["no node answered", "\nhelp: no node is running"]);
     assert_eq!(text(&output.stdout).matches("down").count(), 2);
 }
 
@@ -330,7 +330,7 @@ fn a_node_without_a_free_connection_is_not_called_dead() {
         assert!(!text(&output.stderr).contains("start"), "{output:?}");
     }
     let rows = client(&[&full.address], &["status"]);
-    failed(&rows, 1, &["help: too many clients are connected"]);
+    failed(&rows, 1, &["\nhelp: too many clients are connected"]);
     assert!(text(&rows.stdout).contains("\nnode_1  busy"), "{rows:?}");
 }
 

@@ -39,8 +39,12 @@ fn what_cannot_be_shown_is_said_with_the_fix() {
     failed(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
     failed(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
 
-    let too_many =
-        ["20001 rows", "limit is 20000", "--no-heartbeats (remaining rows: 1)", "12:00:00.000 and 12:00:20.999"];
+    let too_many = [
+        "20001 rows",
+        "limit is 20000",
+        "\nhelp: use --no-heartbeats (remaining rows: 1)",
+        "12:00:00.000 and 12:00:20.999",
+    ];
     failed(&columns(&[&log, "--html", &page]), 1, &too_many);
     assert!(fs::read(&page).is_err(), "nothing is written");
     let written = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");

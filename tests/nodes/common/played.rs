@@ -117,11 +117,12 @@ pub fn done(output: &Output, printed: &str) {
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), printed), "{}", text(&output.stderr));
 }
 
-/// It failed with this code and one line with these parts. A `help:` line may follow.
+/// It failed with this code and one line with these parts. A `help:` line follows if, and only if, a part has it.
 #[track_caller]
 pub fn failed(output: &Output, code: i32, parts: &[&str]) {
     let why = text(&output.stderr);
-    assert_eq!(why.replacen("\nhelp: ", " ", 1).lines().count(), 1, "one line: {why}");
+    let help = parts.iter().any(|part| part.contains("\nhelp: "));
+    assert_eq!(why.lines().count(), 1 + usize::from(help), "{why}");
     failed_with(output, code, parts);
 }
 
