@@ -114,8 +114,18 @@ fn store(folder: &Path, settings: &[(&str, &str)], lost: bool) {
         lab.kill(node);
         copy_folder(&lab.data_dir(node), &folder.join(format!("node_{node}")));
         fs::remove_file(folder.join(format!("node_{node}/lock"))).unwrap();
+        shorten_padding(&folder.join(format!("node_{node}")));
     }
     texts.iter().for_each(|(name, text)| fs::write(folder.join(name), text).unwrap());
+}
+
+/// A log file ends with up to 4 MiB of NULs. The repository keeps only a few of them.
+fn shorten_padding(directory: &Path) {
+    for path in fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+        let mut bytes = fs::read(&path).unwrap();
+        bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 100);
+        fs::write(&path, bytes).unwrap();
+    }
 }
 
 #[test]
