@@ -79,7 +79,15 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
     };
     let start = |node| options.runner().start(&[node]);
     let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
-    let no_majority = || majority_help(options, &stopped);
+    let waiting = route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
+    let no_majority = || match waiting {
+        Some(status) if !stopped.is_empty() && options.audience == Audience::Terminal => format!(
+            "help: {} is missing a committed entry, which a stopped node may have: {}",
+            status.node,
+            options.runner().start(&stopped)
+        ),
+        _ => majority_help(options, &stopped),
+    };
     let (outcome, help) = match route.whom {
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),

@@ -1,13 +1,15 @@
 //! The file `committed`: through which entry the log is committed.
 //!
-//! Raft does not need this: a restarted node learns its commit index from the next leader. But if nodes were started
-//! from copies of different ages, that leader may lack committed entries, and the node must not let it remove them. The
-//! file is a note, not a promise: it is never synced, and what cannot be written or read is ignored.
+//! Raft does not need this: a restarted node learns its commit index from the next leader. `raft/saved_commit.rs` says
+//! what the node uses it for. The file is written after the log's sync, and is never synced itself: a crash can leave
+//! it behind the log, but not ahead. What cannot be written or read is ignored.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, Write};
 use std::path::Path;
 
+use super::directory;
+use super::error::DiskError;
 use super::log_text::LogEnd;
 use crate::text::Tokens;
 
@@ -32,6 +34,19 @@ impl Note {
         let line = format!("{last} {sum:08x}\n");
         self.0.take_if(|file| file.rewind().and_then(|()| file.write_all(line.as_bytes())).is_err());
     }
+}
+
+/// Removes the file of a lost log, and returns a line about it. Call it before the new log is written: after a crash in
+/// between, the next start would take the file for that of the new log.
+pub(super) fn discard(dir: &Path) -> Result<Option<String>, DiskError> {
+    let (path, (_, said)) = (dir.join(NAME), Note::open(dir));
+    let Some(LogEnd { last, .. }) = said else { return Ok(None) };
+    directory::remove(&path)?;
+    directory::sync(dir)?;
+    Ok(Some(format!(
+        "{}: discarded: it names entry {last}, but the log is gone, so this is a new disk",
+        path.display()
+    )))
 }
 
 fn read(file: &File) -> Option<LogEnd> {

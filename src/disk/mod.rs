@@ -57,8 +57,9 @@
 //!
 //! # What this cannot detect
 //!
-//! Damage in the very last batch looks like an unfinished write and is cut off. It cannot detect a disk that lies about
-//! a sync, or a log that was replaced by an older copy of itself.
+//! Damage in the very last batch looks like an unfinished write and is cut off. Nor does this module detect a disk that
+//! lies about a sync, or a log that was replaced by an older copy of itself. In these cases the algorithm notices if
+//! the log lacks the entry in `committed` (`raft/missing_entry.rs`).
 
 mod committed;
 #[cfg(test)]

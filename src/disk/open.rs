@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::committed::Note;
+use super::committed::{self, Note};
 use super::directory::{self, Files, snapshot_name};
 use super::error::{DiskError, OrCannot, corrupt};
 use super::format;
@@ -76,6 +76,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let (owner, len) = match found.log.owner {
         Some(owner) => (owner, mend(&mut file, &path, &found)?),
         None => {
+            notes.extend(committed::discard(dir)?);
             let owner = Owner { node, size, disk: DiskId(Random::from_os().next_u64()) };
             make(&mut file, dir, &path, owner, found.torn.is_some())?
         }

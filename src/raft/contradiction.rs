@@ -15,26 +15,6 @@ use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Index, NodeId};
 
 impl Raft {
-    /// Before its start this node knew that the log was committed through `last`, with this checksum. Call it before
-    /// the first step. It is ignored if the log has no such entry.
-    pub fn remember_committed(&mut self, last: EntryId, sum: u32) {
-        if self.log.id(last.index) == Some(last) && self.log.sum(last.index) == sum {
-            self.committed_before = last.index;
-        }
-    }
-
-    /// Everything through here is committed, as this node knows now or knew before its start.
-    pub fn known_committed(&self) -> Index {
-        self.commit_index().max(self.committed_before.min(self.log.last().index))
-    }
-
-    /// The entries that are known to be committed, after the last applied one. None, if a snapshot that is not in place
-    /// yet holds the next one.
-    pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
-        let through = if applied < self.log.base().index { 0 } else { self.known_committed() };
-        self.log.range(applied + 1, through)
-    }
-
     /// The leader's `prev` is in this node's snapshot, where nothing can be compared but the end.
     pub(super) fn ask_from_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         let conflict = Conflict::Lacks(self.log.base().index + 1);

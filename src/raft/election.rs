@@ -15,6 +15,9 @@ impl Raft {
         if let State::Leader(_) = self.state {
             return self.check_quorum();
         }
+        if self.missing_entry().is_some() {
+            return self.announce_last_entry();
+        }
         if self.may_vote_in(self.current_term() + 1).is_err() {
             // This node may not stand for election. But it no longer hears its leader, so it stops sending clients
             // there.
@@ -155,6 +158,7 @@ impl Raft {
         if voter != Some(self.config.disk) {
             self.may_vote_in(term)?;
         }
+        self.check_against_missing_entry(last)?;
         let mine = self.log.last();
         if self.config.rules.up_to_date(last, mine) { Ok(()) } else { Err(Reason::ShorterLog { its: last, mine }) }
     }

@@ -87,6 +87,11 @@ impl Log {
         self.at(index).map_or(self.base_sum, |at| self.sums[at])
     }
 
+    /// Is `id` in the log or its base, with this running checksum?
+    pub(super) fn contains(&self, id: EntryId, sum: u32) -> bool {
+        self.id(id.index) == Some(id) && self.sum(id.index) == sum
+    }
+
     /// The entries from `first` to `last`, both included; empty if `first > last`. All must be after the base.
     pub fn range(&self, first: Index, last: Index) -> impl DoubleEndedIterator<Item = &Entry> + ExactSizeIterator {
         let base = self.base.index;

@@ -76,7 +76,7 @@ impl Raft {
         let compares = self.config.rules.compares_contents();
         if compares && last.index < self.log.base().index {
             self.ask_from_snapshot(from, last, 0);
-        } else if !compares || self.log.id(last.index) == Some(last) && self.log.sum(last.index) == sum {
+        } else if !compares || self.log.contains(last, sum) {
             self.send_matched(from, last.index, 0);
         } else {
             self.refuse_log(from, last, &self.difference(last));

@@ -1,6 +1,6 @@
 //! The state of a node (Figure 2), and the only ways to change its term, its vote, its commit index and its role.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::leader::Leader;
@@ -96,6 +96,27 @@ pub struct IncomingSnapshot {
     pub storing: Option<u64>,
 }
 
+/// What the file `committed` says about the log (`saved_commit.rs`).
+#[derive(Clone, Debug)]
+pub enum SavedCommit {
+    /// There is no usable file, and the node has not caught up with a leader yet.
+    Unknown,
+    /// The log is committed through this index. This is not the commit index, but no leader may contradict it.
+    Through(Index),
+    Missing(MissingEntry),
+}
+
+/// An entry that the file `committed` names, and that the log lacks (`missing_entry.rs`).
+#[derive(Clone, Debug)]
+pub struct MissingEntry {
+    pub id: EntryId,
+    /// The checksum of the log through it.
+    pub sum: u32,
+    /// The peers whose last vote request has shown that they do not have it either.
+    pub peers_without: BTreeSet<NodeId>,
+    pub is_logged: bool,
+}
+
 /// One node's part of the algorithm.
 #[derive(Clone, Debug)]
 pub struct Raft {
@@ -124,9 +145,7 @@ pub struct Raft {
     /// The last snapshot of a leader that this node threw away. If the same one fails again, that is not logged again.
     pub(super) broken: Option<SnapshotMeta>,
     pub(super) state: State,
-    /// Before its start this node knew that everything through here was committed; 0: it knows nothing. This is not the
-    /// commit index, but no leader may contradict it.
-    pub(super) committed_before: Index,
+    pub(super) saved_commit: SavedCommit,
     /// The log of a leader contradicts this node's, at this index or before it; an ERROR line has said so.
     pub(super) contradiction: Option<Index>,
     /// When this node last heard a leader, was last leader, or started.
@@ -180,7 +199,7 @@ impl Raft {
             incoming: None,
             broken: None,
             state: State::Follower { leader: None },
-            committed_before: 0,
+            saved_commit: SavedCommit::Unknown,
             contradiction: None,
             last_contact: now,
             election_deadline: None,

@@ -6,8 +6,9 @@ use std::time::Duration;
 use crate::raft::Raft;
 use crate::store::Store;
 use crate::store::pages::{KeysPage, ListPage};
-use crate::types::{ClientId, Index};
+use crate::types::{ClientId, Distrust, Index, NodeId};
 use crate::wire::client::{Answer, ErrorCode, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request, Seen};
+use crate::wire::status::MISSING_ENTRY;
 
 /// The lines of an answer. They are made one by one: as one text a page would take several times its memory.
 pub type Lines = Box<dyn Iterator<Item = Answer> + Send>;
@@ -50,12 +51,20 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
         uptime: metrics.uptime,
         syncs: metrics.syncs,
         sent: metrics.sent,
-        untrusted: Some(raft.untrusted().into_iter().map(|(node, why)| (node, why.name().to_owned())).collect()),
+        untrusted: Some(untrusted(raft)),
         entries: Some(metrics.entries),
         entries_per_second: Some(metrics.entries_per_second),
         sent_bytes: Some(metrics.sent_bytes),
         queue: Some(metrics.queue),
     }
+}
+
+/// One word for each untrusted node. A missing entry replaces the node's word about itself, unless that is a conflict.
+fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
+    let (own, all) = (raft.hello().node, raft.untrusted());
+    let is_waiting = raft.missing_entry().is_some() && !all.contains(&(own, Distrust::OtherCluster));
+    let others = all.into_iter().filter(|(node, _)| !is_waiting || *node != own).map(|(node, why)| (node, why.name()));
+    others.chain(is_waiting.then_some((own, MISSING_ENTRY))).map(|(node, word)| (node, word.to_owned())).collect()
 }
 
 /// The answer to `session`, from a node that has applied its log through `applied`. `nonce` is a random number.

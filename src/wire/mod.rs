@@ -20,7 +20,7 @@ pub mod lines;
 pub mod linger;
 pub mod peer;
 pub mod slots;
-mod status;
+pub(crate) mod status;
 
 /// The longest line, in bytes, its `\n` included: 1 MiB. A full AppendEntries takes little more than half
 /// ([`MAX_APPEND_BYTES`](crate::types::message::MAX_APPEND_BYTES)).

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::text::{Field, Fields, Form, Word, number, values};
 use crate::types::field::node_id;
-use crate::types::{EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
+use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Lists each field once: its name in the line, its name in the struct, and its type, which decides how the value
 /// looks.
@@ -70,8 +70,8 @@ status! {
     "sent=" sent: u64,
     // Nodes of the first released version do not send the fields that follow.
     later:
-    /// The nodes that it does not trust, and why: the name of a [`Distrust`](crate::types::Distrust), or of a reason
-    /// that only later versions know.
+    /// The nodes that it does not trust, and why: the name of a [`Distrust`], `missing-entry` for the node itself, or a
+    /// reason that only later versions know.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
     /// How many entries the process has written to its log, and how many in a second, over the last second or more. All
     /// entries of one turn of its loop are one batch, with one sync.
@@ -83,10 +83,29 @@ status! {
     "queue=" queue: u64,
 }
 
+/// The word with which a node lists itself in `untrusted=` while it waits for a committed entry that it has lost.
+pub(crate) const MISSING_ENTRY: &str = "missing-entry";
+
 impl NodeStatus {
     /// Does the node say that it leads?
     pub fn leads(&self) -> bool {
         self.leader == Some(self.node)
+    }
+
+    /// Does the node say that its log conflicts with the leader's?
+    #[doc(hidden)]
+    pub fn has_conflicting_log(&self) -> bool {
+        self.lists_itself_as(Distrust::OtherCluster.name())
+    }
+
+    /// Does the node say that it waits for a committed entry that it has lost?
+    #[doc(hidden)]
+    pub fn has_missing_entry(&self) -> bool {
+        self.lists_itself_as(MISSING_ENTRY)
+    }
+
+    fn lists_itself_as(&self, word: &str) -> bool {
+        self.untrusted.iter().flatten().any(|(node, why)| *node == self.node && why == word)
     }
 }
 

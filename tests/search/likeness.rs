@@ -18,7 +18,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
         "current_term voted_for log commit_index links state trust",
-        "config now leader_commit released logged_commit snapshot incoming broken committed_before contradiction \
+        "config now leader_commit released logged_commit snapshot incoming broken saved_commit contradiction \
          last_contact election_deadline complaints pace window ready",
     ),
     // What waits is for clients alone.

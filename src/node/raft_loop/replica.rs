@@ -66,7 +66,7 @@ impl Replica {
     pub fn new(node: Arc<Shared>, raft: Raft, wal: Wal, store: Store) -> Replica {
         let (stepped_at, on_disk) = (node.clock.now(), (raft.current_term(), raft.role()));
         let meter = Meter { since: stepped_at, entries: 0, queue: 0, before: (0, 0) };
-        let noted = raft.known_committed();
+        let noted = raft.commit_to_save().map_or(0, |last| last.index);
         let slow_sync = SlowSyncWarning::default();
         Replica { node, raft, wal, store, stepped_at, heard_at: None, on_disk, meter, slow_sync, noted }
     }
@@ -107,12 +107,9 @@ impl Replica {
 
     /// Notes on the disk what is committed, for the next start.
     pub fn note_committed(&mut self) {
-        let index = self.raft.commit_index();
-        if index > self.noted
-            && let Some(last) = self.raft.log().id(index)
-        {
-            self.wal.note_committed(LogEnd { last, sum: self.raft.log().sum(index) });
-            self.noted = index;
+        if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.noted) {
+            self.wal.note_committed(LogEnd { last, sum: self.raft.log().sum(last.index) });
+            self.noted = last.index;
         }
     }
 

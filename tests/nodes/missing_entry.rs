@@ -1,0 +1,294 @@
+//! Real nodes whose log lacks the entry that their file `committed` names.
+#![cfg(unix)] // SIGKILL
+
+use std::fs;
+
+use crate::common::{Lab, played};
+use raft_lab::event::Fact;
+use raft_lab::types::EntryId;
+use raft_lab::verify::property::Property;
+
+const NO_PRE_VOTE: [(&str, &str); 1] = [("PRE_VOTE", "off")];
+
+/// What happens to the log of a stopped node.
+#[derive(Clone, Copy)]
+enum Damage {
+    FlippedBit,
+    CutLastLine,
+}
+
+fn committed(lab: &Lab, node: usize) -> String {
+    fs::read_to_string(lab.data_dir(node).join("committed")).unwrap_or_default()
+}
+
+/// Appends a string, and waits until it is in the file `committed` of all running nodes.
+pub fn append_everywhere(lab: &Lab, text: &str) {
+    lab.append(text);
+    lab.wait_for_equal_logs();
+    let has_saved = |node| Some(committed(lab, node).starts_with(&format!("{} ", lab.status(node)?.last)));
+    lab.wait_until("`committed` names the last entry", || {
+        lab.running().into_iter().all(|node| has_saved(node) == Some(true)).then_some(())
+    });
+}
+
+pub fn kill_all(lab: &mut Lab) {
+    (1..=lab.size()).for_each(|node| lab.kill(node));
+}
+
+/// The entry that the node's file `committed` names.
+fn saved_entry(lab: &Lab, node: usize) -> EntryId {
+    let line = committed(lab, node);
+    let (index, term) = line.split(' ').next().and_then(|id| id.split_once('@')).expect("an entry");
+    EntryId::new(index.parse().unwrap(), term.parse().unwrap())
+}
+
+/// Damages the line with the string "precious", and removes all later batches: a busy machine may have had another
+/// election.
+fn damage(lab: &Lab, node: usize, how: Damage) {
+    let path = lab.data_dir(node).join("wal.1");
+    let mut log = fs::read_to_string(&path).unwrap();
+    let at = log.find("precious").expect("the string");
+    match how {
+        Damage::FlippedBit => {
+            log.truncate(at + log[at..].find('\n').unwrap() + 1);
+            log.replace_range(at..=at, "q");
+        }
+        Damage::CutLastLine => log.truncate(log[..at].rfind('\n').unwrap() + 1),
+    }
+    fs::write(path, log).unwrap();
+}
+
+fn has_precious(log: &[String]) -> bool {
+    log.iter().any(|line| line.ends_with("\"precious\""))
+}
+
+fn is_waiting(lab: &Lab, node: usize) -> bool {
+    lab.wait_until("a status", || lab.status(node)).has_missing_entry()
+}
+
+/// The `behind` nodes are down while "precious" is committed. Then all stop, and `damaged` loses it. These nodes are a
+/// majority, but they elect no leader until the others are back.
+fn the_entry_survives(lab: &mut Lab, damaged: usize, behind: &[usize], how: Damage) {
+    append_everywhere(lab, "first");
+    lab.wait_for_trust();
+    behind.iter().for_each(|node| lab.kill(*node));
+    append_everywhere(lab, "precious");
+    kill_all(lab);
+    let entry = saved_entry(lab, damaged);
+    damage(lab, damaged, how);
+
+    let (leaders, seen) = (lab.leaders(), lab.events(damaged).len());
+    [&[damaged], behind].concat().into_iter().for_each(|node| lab.start_node(node));
+    lab.wait_for_lines(damaged, &format!(", but {entry} is committed"), 3);
+    lab.wait_until("it asks for pre-votes", || {
+        let asked = |node: &usize| lab.lines_with(*node, &format!(" to node_{damaged}")).into_iter();
+        behind.iter().flat_map(asked).any(|line| line.contains("pre-vote")).then_some(())
+    });
+    assert_eq!(lab.leaders(), leaders, "{}", lab.story());
+    let mut errors = Vec::new();
+    for event in lab.events(damaged).split_off(seen) {
+        match event.fact {
+            Fact::State { .. } => lab.fail(&format!("it has changed its role: {event}")),
+            Fact::Error { text } => errors.push(text),
+            _ => {}
+        }
+    }
+    let [error] = &errors[..] else { lab.fail("expected one ERROR line") };
+    let mut parts = vec![format!("committed entry {entry} is missing"), "delete its file `committed`".to_owned()];
+    parts.extend(lab.others(damaged).iter().map(|node| format!("node_{node}")));
+    assert!(parts.iter().all(|part| error.contains(part)), "{error}");
+    let status = played::client(&[&lab.peers()], &["status"]);
+    let shown = played::text(&status.stdout);
+    assert!(shown.contains(&format!("\nnode_{damaged} is missing a committed entry")), "{shown}");
+    assert!(!shown.contains("missing-entry"), "{shown}");
+
+    let stopped: Vec<usize> = (1..=lab.size()).filter(|node| !lab.runs(*node)).collect();
+    stopped.into_iter().for_each(|node| lab.start_node(node));
+    lab.append("after");
+    assert!(has_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
+    lab.wait_for_lines(damaged, &format!("recovered committed entry {entry}"), 1);
+    lab.wait_for_trust();
+    let found: Vec<Property> = lab.violations().iter().map(|violation| violation.property).collect();
+    assert!(found.contains(&Property::KeptOnDisk), "`verify` reports the loss: {found:?}");
+    assert!(!found.contains(&Property::LeaderCompleteness), "{}", lab.story());
+}
+
+#[test]
+fn a_flipped_bit_loses_no_committed_entry() {
+    the_entry_survives(&mut Lab::start(3), 1, &[2], Damage::FlippedBit);
+}
+
+#[test]
+fn a_cut_line_loses_no_committed_entry_without_pre_vote() {
+    the_entry_survives(&mut Lab::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::CutLastLine);
+}
+
+#[test]
+fn five_nodes_lose_no_committed_entry() {
+    the_entry_survives(&mut Lab::start(5), 2, &[4, 5], Damage::FlippedBit);
+}
+
+/// Candidates that know of the readmission name the node's disk, and it skips the checks of `may_vote_in` for them.
+#[test]
+fn a_readmitted_node_waits_too() {
+    let mut lab = Lab::start(3);
+    lab.wait_for_trust();
+    lab.kill(3);
+    fs::remove_dir_all(lab.data_dir(3)).unwrap();
+    lab.start_node(3);
+    lab.readmit(3);
+    the_entry_survives(&mut lab, 3, &[2], Damage::FlippedBit);
+}
+
+#[test]
+fn a_single_node_says_that_the_entry_is_lost_and_continues() {
+    let mut lab = Lab::start(1);
+    ["first", "precious"].into_iter().for_each(|text| append_everywhere(&lab, text));
+    lab.kill(1);
+    let entry = saved_entry(&lab, 1);
+    damage(&lab, 1, Damage::FlippedBit);
+    lab.start_node(1);
+    append_everywhere(&lab, "after");
+    assert_eq!(lab.wait_for_equal_logs().len(), 2);
+    let errors = lab.lines_with(1, " ERROR ");
+    assert!(matches!(&errors[..], [line] if line.contains(&format!("entry {entry} is lost"))), "{errors:?}");
+}
+
+#[test]
+fn deleting_the_file_gives_up_the_entry() {
+    let mut lab = Lab::start(3);
+    lab.wait_for_trust();
+    lab.kill(2);
+    append_everywhere(&lab, "precious");
+    kill_all(&mut lab);
+    damage(&lab, 1, Damage::CutLastLine);
+    [1, 2].into_iter().for_each(|node| lab.start_node(node));
+    assert!(is_waiting(&lab, 1));
+    let output = played::client(&[&lab.peers()], &["--timeout", "2", "append", "x"]);
+    played::gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
+    lab.kill(1);
+    fs::remove_file(lab.data_dir(1).join("committed")).unwrap();
+    lab.start_node(1);
+    lab.append("after");
+    assert!(!has_precious(&lab.wait_for_equal_logs()));
+}
+
+/// node_1 gets an older `wal.1`. The test plays a leader that sends it a part of what it lacks, and commits that part.
+#[test]
+fn a_second_restart_during_the_catch_up_still_waits() {
+    let mut lab = Lab::start(3);
+    append_everywhere(&lab, "first");
+    lab.wait_for_trust();
+    kill_all(&mut lab);
+    let wal = lab.data_dir(1).join("wal.1");
+    let (older, before) = (fs::read(&wal).unwrap(), saved_entry(&lab, 1));
+    (1..=3).for_each(|node| lab.start_node(node));
+    append_everywhere(&lab, "second");
+    lab.kill(2);
+    append_everywhere(&lab, "precious");
+    kill_all(&mut lab);
+    let (file, entry) = (committed(&lab, 1), saved_entry(&lab, 1));
+    fs::write(&wal, older).unwrap();
+
+    lab.start_node(1);
+    lab.wait_for_lines(1, &format!("-> t{}: entry {entry} is committed", entry.term), 1);
+    // The log of node_3 has its disk, the cluster and the entries, all in the words of the protocol.
+    let log = fs::read_to_string(lab.data_dir(3).join("wal.1")).unwrap();
+    let word = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("a field");
+    let next = log.lines().rev().find_map(|line| line.split_once(&format!(" entry {}@", before.index + 1)));
+    let (index, next) = (before.index + 1, next.expect("the next entry").1);
+    let mut leader = lab.open(1);
+    leader.send(&format!("hello node_3 of 3 {} {}", word("disk="), word("cluster="))).unwrap();
+    leader
+        .send(&format!(
+            "append-entries term={} prev={before} commit={index} heartbeat=no round=0 entries=1 {index}@{next}",
+            entry.term
+        ))
+        .unwrap();
+    lab.wait_until("it commits the part", || lab.status(1).filter(|status| status.commit == index));
+    assert_eq!(committed(&lab, 1), file);
+
+    lab.kill(1);
+    [1, 2].into_iter().for_each(|node| lab.start_node(node));
+    lab.wait_for_lines(1, &format!("committed entry {entry} is missing"), 2);
+    lab.wait_for_lines(1, &format!(", but {entry} is committed"), 2);
+    lab.start_node(3);
+    lab.append("after");
+    assert!(has_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
+}
+
+/// As after `cp -r` of running nodes: on the nodes `ahead`, the file `committed` is newer than every log.
+fn copies_form_a_cluster(size: usize, settings: &[(&str, &str)], ahead: &[usize]) {
+    let mut lab = Lab::start_with(size, settings);
+    append_everywhere(&lab, "first");
+    lab.wait_for_trust();
+    let copied = saved_entry(&lab, 1);
+    let copy =
+        |lab: &Lab, node, name| (lab.data_dir(node).join(name), fs::read(lab.data_dir(node).join(name)).unwrap());
+    let mut files: Vec<_> =
+        (1..=size).flat_map(|node| ["committed", "wal.1"].map(|name| copy(&lab, node, name))).collect();
+    (1..9).for_each(|number| _ = lab.append(&format!("later {number}")));
+    append_everywhere(&lab, "later 9");
+    kill_all(&mut lab);
+    files.extend(ahead.iter().map(|node| copy(&lab, *node, "committed")));
+    files.into_iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
+
+    let entries: Vec<EntryId> = ahead.iter().map(|node| saved_entry(&lab, *node)).collect();
+    (1..=size).for_each(|node| lab.start_node(node));
+    // A committed entry of a later term ends the wait. After an election during the copy, the term may be used again,
+    // and then the log must reach the lost entry's index.
+    if entries[0].term > copied.term {
+        (0..entries[0].index).for_each(|_| _ = lab.append("more"));
+    }
+    append_everywhere(&lab, "after");
+    for (node, entry) in ahead.iter().zip(entries) {
+        lab.wait_for_lines(*node, &format!("committed entry {entry} is lost"), 1);
+    }
+    lab.wait_for_trust();
+}
+
+#[test]
+fn copies_with_one_newer_file_form_a_cluster() {
+    copies_form_a_cluster(3, &[], &[2]);
+}
+
+#[test]
+fn copies_with_all_files_newer_form_a_cluster() {
+    copies_form_a_cluster(3, &[], &[1, 2, 3]);
+    copies_form_a_cluster(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
+}
+
+/// Each log has the entry's id, so no peer is older. But none has the checksum.
+#[test]
+fn files_with_another_checksum_block_no_cluster() {
+    let mut lab = Lab::start(3);
+    append_everywhere(&lab, "precious");
+    kill_all(&mut lab);
+    for node in 1..=3 {
+        fs::write(lab.data_dir(node).join("committed"), format!("{} 00000000\n", saved_entry(&lab, node))).unwrap();
+        lab.start_node(node);
+        lab.wait_for_lines(node, " is missing from this node's log", 1);
+    }
+    append_everywhere(&lab, "after");
+    assert!(has_precious(&lab.wait_for_equal_logs()));
+}
+
+#[test]
+fn a_new_disk_discards_the_file() {
+    let mut lab = Lab::start(3);
+    append_everywhere(&lab, "precious");
+    lab.wait_for_trust();
+    lab.kill(3);
+    let entry = saved_entry(&lab, 3);
+    fs::write(lab.data_dir(3).join("wal.1"), "").unwrap();
+    for start in 2..=3 {
+        lab.kill(3);
+        lab.start_node(3);
+        lab.wait_for_lines(3, " START ", start);
+        assert!(!is_waiting(&lab, 3), "{}", lab.story());
+        lab.wait_for_lines(3, &format!("committed: discarded: it names entry {entry}"), 1);
+    }
+    lab.readmit(3);
+    assert!(has_precious(&lab.wait_for_equal_logs()));
+    assert_eq!(lab.lines_with(3, "committed: discarded").len(), 1, "{}", lab.story());
+}
