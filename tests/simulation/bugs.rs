@@ -140,6 +140,9 @@ mutants! {
         }
     }
 
+    /// Driver: a node ignores a file `committed` that is ahead of its log, as commit ff83e3a does (`damage.rs`).
+    IgnoresCommittedFile {}
+
     /// An acknowledgement of an earlier term counts in this one.
     StaleAck {
         fn is_stale(&self, message: &Message, current: Term) -> bool {

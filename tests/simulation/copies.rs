@@ -1,12 +1,14 @@
 //! All data directories are replaced by copies of different ages, as after a restore from a backup of a running
-//! cluster. Strings that only the newest copy has may be lost. What the cluster acknowledges from then on must stay.
+//! cluster. In some, the file `committed` was copied after the log. Strings that only the newest copy has may be lost.
+//! The copies must elect a leader, and what the cluster acknowledges from then on must stay.
 
 use std::collections::BTreeSet;
 
 use super::chronicle::Chronicle;
 use super::disk::SimDisk;
+use super::finale::PATIENCE;
 use super::judge::{Checked, Judge, fail};
-use super::profile::{Fault, MS, Profile, pick};
+use super::profile::{Fault, MS, Profile, chance, pick};
 use super::run::{Outcome, Plan, outcome, try_seeds};
 use super::world::World;
 use crate::event::{Event, Fact};
@@ -54,6 +56,18 @@ impl World {
         self.judge = Judge::new(&self.profile, false);
         self.judge.ledger.meets(&self.disks);
         self.clients = self.clients.after_restore(&self.profile);
+    }
+
+    /// Runs until a node leads. It may not lead for long, if the logs of its followers conflict with its own.
+    fn elects_a_leader(&mut self) -> Checked {
+        let end = self.now + PATIENCE;
+        while self.leader().is_none() {
+            if self.now > end {
+                return fail("progress", "the copies elect no leader".to_owned());
+            }
+            self.step()?;
+        }
+        Ok(())
     }
 
     /// A copy that acknowledges an entry must have the leader's entry, in its log or in its snapshot.
@@ -117,11 +131,19 @@ fn restored(world: &mut World) -> Checked {
         let steps = world.random.below(1500);
         world.runs(steps)?;
     }
+    // On no node, on some or on all, `committed` is newer than every log.
+    let share = pick(&mut world.random, &[0, 0, 500, 1000]);
+    for (copy, disk) in copies.iter_mut().flatten().zip(&world.disks) {
+        if chance(&mut world.random, share) {
+            copy.committed = disk.committed;
+        }
+    }
     world.restore(copies.into_iter().flatten().collect());
     world.runs(6000)?;
     world.profile.heal();
     world.network.heal();
     world.dial_all();
+    world.elects_a_leader()?;
     world.runs(3000)?;
     // A leader that has committed an entry of its term has all that was acknowledged. Only a node that was killed
     // before it heard of any commit of a term may let another leader remove entries of that term.

@@ -372,6 +372,33 @@ impl SimDisk {
         }
     }
 
+    /// The entry that `committed` names, if the log and the snapshot lack it.
+    pub fn missing_entry(&self) -> Option<EntryId> {
+        let committed = self.committed?.last;
+        (committed.index > self.durable.base.index && !self.durable.has(committed)).then_some(committed)
+    }
+
+    /// The entry that `committed` names, and this disk with a flipped bit or a cut in its last batch. `None` unless all
+    /// is synced, and the batch ends the log with that entry and has no vote.
+    pub fn with_damaged_last_batch(&self, random: &mut Random) -> Result<Option<(EntryId, SimDisk)>, Failure> {
+        let committed = self.committed.map(|end| end.last).filter(|last| *last == self.durable.last());
+        let is_synced = self.on_the_way().next().is_none() && self.renamed.is_none();
+        let Some(committed) = committed.filter(|_| is_synced) else { return Ok(None) };
+        // The first write of a file is no batch like the others: without it the node does not start.
+        let start = self.read()?.recovered.log.last_batch_at;
+        let mut damaged = self.clone();
+        let Some(file) = damaged.logs.last_mut().filter(|_| start > 0) else { return Ok(None) };
+        let at = start + random.below((file.synced - start) as u64) as usize;
+        match random.one_in(2) {
+            true => file.bytes[at] ^= 1 << random.below(8),
+            false => file.bytes.truncate(at),
+        }
+        file.synced = start;
+        damaged.durable = damaged.read()?.recovered.log.persistent;
+        let vote = |disk: &SimDisk| (disk.durable.current_term, disk.durable.voted_for);
+        Ok((vote(&damaged) == vote(self) && damaged.missing_entry().is_some()).then_some((committed, damaged)))
+    }
+
     /// Reads all files with the real recovery.
     fn read(&self) -> Result<Read, Failure> {
         let snapshot = match self.snapshot().map(|file| (file, snapshot::read(&mut file.text.as_bytes()))) {

@@ -10,7 +10,7 @@ use super::profile::{ELECTION_TIMEOUT, Fault, Micros, pick};
 use super::world::{Happening, Work, World};
 
 /// How long a healthy cluster may take: many elections, because votes may split.
-const PATIENCE: Micros = 60 * ELECTION_TIMEOUT.1;
+pub const PATIENCE: Micros = 60 * ELECTION_TIMEOUT.1;
 
 impl World {
     pub fn finish(&mut self) -> Checked {
@@ -25,8 +25,8 @@ impl World {
         }
         majority.truncate(self.judge.majority());
         self.note(format!("the faults stop; up are {:?}", majority.iter().map(|n| n + 1).collect::<Vec<_>>()));
-        // A majority can go on alone if its members trust each other.
-        if self.trust_each_other(&majority) {
+        // A majority can go on alone if its members trust each other, and have all that one of them is missing.
+        if self.trust_each_other(&majority) && self.can_repair_each_other(&majority) {
             self.brings_progress(&majority)?;
         }
         self.note("all nodes are up".to_owned());

@@ -39,6 +39,8 @@ macro_rules! faults {
             $($(#[$doc])* $name,)*
             /// The connection of one of `callers` stops working, and neither end is told.
             BreakConnection,
+            /// A synced last batch is damaged (`damage`).
+            DamageLastBatch,
         }
 
         const FAULTS: [Fault; [$(Fault::$name),*].len()] = [$(Fault::$name),*];
