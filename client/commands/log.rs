@@ -63,7 +63,7 @@ pub fn print_from(
         } else if from > until {
             return Ok(());
         } else if commit < until {
-            // A node that starts again learns its commit index from the next leader.
+            // After a power failure, a node may know less of what is committed than before.
             let why = "the node restarted during the read, and does not yet know which later entries are committed";
             return Err(Failure::NotDone(format!("{why}\nhelp: run the command again")));
         }

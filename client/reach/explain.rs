@@ -18,6 +18,8 @@ pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
     let names_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let what = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
+        (Whom::Anybody, _) if is_not_ready(route) => "no node is ready yet",
+        (Whom::One(_), _) if is_not_ready(route) => "the node is not ready yet",
         (Whom::Anybody | Whom::One(_), _) => "no answer yet",
         _ if is_unconfirmed(route) => "not confirmed yet",
         _ if stopped.is_empty() && route.endpoints().all.iter().any(names_leader) => "no answer yet from the leader",
@@ -88,7 +90,14 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         ),
         _ => majority_help(options, &stopped),
     };
+    let not_ready = || match majority(options.cluster.size() as usize) + stopped.len() > options.cluster.size() as usize
+    {
+        true => no_majority(),
+        false => format!("help: for details, run `{}`", options.runner().client("status")),
+    };
     let (outcome, help) = match route.whom {
+        Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready()),
+        Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
         Whom::Anybody => ("no node answered".to_string(), format!("help: to start one, {}", start(NodeId(1)))),
@@ -136,6 +145,10 @@ fn relevant<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
 fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     let is_connected = route.address() == Some(&endpoint.address) && !endpoint.has_failed();
     let problem = match &endpoint.problem {
+        _ if let Some(why) = endpoint.why_not_ready() => format!("not ready: {why}").into(),
+        _ if route.whom == Whom::Anybody && has_conflicting_log(endpoint) => {
+            "has a log that conflicts with the leader's; use --node to read it".into()
+        }
         _ if is_connected && route.waits_for_leader() => Why::Unconfirmed.into(),
         Some(problem) if !is_connected => problem.clone(),
         None if let Some(status) = endpoint.status().filter(|_| !is_connected) => {
@@ -155,6 +168,16 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
         _ => words.to_string(),
     };
     NoAnswer { words, ..problem }
+}
+
+/// Does a node run that could not serve the local read?
+fn is_not_ready<C>(route: &Route<C>) -> bool {
+    let is_skipped = |endpoint| route.whom == Whom::Anybody && has_conflicting_log(endpoint);
+    relevant(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
+}
+
+fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
+    endpoint.status().is_some_and(|status| status.has_conflicting_log())
 }
 
 /// Has a leader left the request without an answer?

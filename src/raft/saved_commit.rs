@@ -34,6 +34,18 @@ impl Raft {
         self.log.range(applied + 1, through)
     }
 
+    /// Why a local read could deny data that the cluster has; `None`: it may be answered.
+    pub(crate) fn why_not_readable(&self) -> Option<String> {
+        match &self.saved_commit {
+            _ if self.trust.is_rejected(self.log.about_disks()) => Some("the cluster does not trust its disk".into()),
+            // No leader will repair this log, and its data may exist nowhere else.
+            _ if self.contradiction.is_some() => None,
+            SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
+            SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
+            SavedCommit::Through(_) => None,
+        }
+    }
+
     /// The entry that the file `committed` should name now. `None`: the file must stay as it is.
     pub(crate) fn commit_to_save(&self) -> Option<EntryId> {
         match self.saved_commit {

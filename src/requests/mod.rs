@@ -2,9 +2,10 @@
 //!
 //! A request that changes the store waits until it is committed and applied. A read waits until a majority has
 //! confirmed that this node leads (thesis §6.4), unless it is `local`. [`Requests`] keeps the waiting requests, and
-//! turns the algorithm's results into answers. [`questions`] has the answers that need only this node's state, and
-//! [`slow_disk`] what it says during a long sync.
+//! turns the algorithm's results into answers. [`questions`] has the answers that need only this node's state,
+//! `local_reads` the state that a `local` read sees, and [`slow_disk`] what the node says during a long sync.
 
+pub(crate) mod local_reads;
 pub mod questions;
 pub mod slow_disk;
 

@@ -15,7 +15,7 @@ use crate::wire::client::NodeStatus;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
     Leader,
-    /// The first node of the list that answers, whatever its role.
+    /// The first node of the list that can answer a local read, unless its log conflicts with the leader's.
     Anybody,
     /// This node, whatever its role.
     One(NodeId),
@@ -51,6 +51,8 @@ pub struct Endpoint<C> {
     pub longest_sync: Duration,
     /// The client has left it for another node that can serve the same request.
     pub(super) was_slow: bool,
+    /// When the node last said that it is not ready for the present request, and why.
+    pub(super) not_ready: Option<(Duration, String)>,
     /// The node may still say that it leads this term, but the client has heard of a later leader.
     pub(super) deposed_in: Option<Term>,
     latest: Latest<C>,
@@ -76,6 +78,7 @@ impl<C> Endpoint<C> {
             problem: None,
             longest_sync: Duration::ZERO,
             was_slow: false,
+            not_ready: None,
             deposed_in: None,
             latest: Latest::Unknown,
             probe: None,
@@ -91,6 +94,12 @@ impl<C> Endpoint<C> {
     /// The result of its latest probe.
     pub fn status(&self) -> Option<&NodeStatus> {
         self.probed().map(|probed| &probed.status)
+    }
+
+    /// Why the node was not ready for the present request, if it has said so and still runs.
+    #[doc(hidden)]
+    pub fn why_not_ready(&self) -> Option<&str> {
+        self.not_ready.as_ref().map(|(_, why)| why.as_str())
     }
 
     fn is_unknown(&self) -> bool {
@@ -150,7 +159,7 @@ impl<C> Endpoints<C> {
                 endpoint.longest_sync = endpoint.longest_sync.max(probed.syncing.unwrap_or_default());
                 (endpoint.node, endpoint.latest, self.size) = (Some(node), Latest::Answered(Box::new(probed)), size);
             }
-            Err(why) => (endpoint.problem, endpoint.latest) = (Some(why), Latest::Failed),
+            Err(why) => (endpoint.problem, endpoint.not_ready, endpoint.latest) = (Some(why), None, Latest::Failed),
         }
         Some(at)
     }
@@ -163,7 +172,7 @@ impl<C> Endpoints<C> {
     /// Forgets what went wrong.
     pub(super) fn forget_problems(&mut self) {
         for endpoint in &mut self.all {
-            (endpoint.problem, endpoint.deposed_in) = (None, None);
+            (endpoint.problem, endpoint.deposed_in, endpoint.not_ready) = (None, None, None);
             (endpoint.longest_sync, endpoint.was_slow) = (Duration::ZERO, false);
         }
     }
@@ -186,14 +195,18 @@ impl<C> Endpoints<C> {
     /// The endpoint that can serve the requests, with its connection. With `must_choose` it does not wait
     /// for probes that might find a better one.
     pub(super) fn take(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
+        // Nodes that are not ready come last, and are asked in turn.
+        let rank = |at: &usize| (self.all[*at].not_ready.as_ref().map(|(when, _)| *when), self.all[*at].was_slow);
         let first = |fits: &dyn Fn(&Endpoint<C>) -> bool| {
-            (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(|at| self.all[*at].was_slow)
+            (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(rank)
         };
         let with_status = |fits: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(fits));
         let at = match whom {
             Whom::Leader => self.leader(must_choose),
-            Whom::Anybody if must_choose => with_status(&|_| true),
-            Whom::Anybody => first(&|endpoint| !endpoint.has_failed()),
+            Whom::Anybody if must_choose => with_status(&|status| !status.has_conflicting_log()),
+            Whom::Anybody => first(&|endpoint| {
+                !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
+            }),
             Whom::One(node) => with_status(&|status| status.node == node),
             // If another node leads, the answer is a redirect, and that is final.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),

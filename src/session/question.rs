@@ -37,9 +37,18 @@ impl Question {
 
     /// For `log`, `get` or `keys`.
     pub fn page(request: Request) -> Question {
-        use Answer::{End, EndOfKeys, EndOfValues, NoKey};
-        Question::new(request, |line| matches!(line, End { .. } | EndOfValues { .. } | EndOfKeys { .. } | NoKey { .. }))
+        Question::new(request, ends_page)
     }
+
+    /// The same for a client that does not wait: "not ready" ends the page, too.
+    #[doc(hidden)]
+    pub fn page_or_not_ready(request: Request) -> Question {
+        Question::new(request, |line| ends_page(line) || line.why_not_ready().is_some())
+    }
+}
+
+fn ends_page(line: &Answer) -> bool {
+    matches!(line, Answer::End { .. } | Answer::EndOfValues { .. } | Answer::EndOfKeys { .. } | Answer::NoKey { .. })
 }
 
 impl Exchange for Question {

@@ -216,6 +216,15 @@ fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
 }
 
 #[test]
+fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
+    let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
+    for address in ["a:1", "a:3", "a:1", "a:3"] {
+        assert_eq!(client.sends().0.as_deref(), Some(address));
+        assert_eq!(client.hears("error no-leader not ready: so it is"), Ok(()));
+    }
+}
+
+#[test]
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
     for whom in [Whom::One(NodeId(1)), Whom::OneAsLeader(NodeId(1))] {
         let mut client = Client::new("a:1,a:2,a:3", whom, log(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);

@@ -128,11 +128,11 @@ impl Trust {
         if disk == own || self.distrust_itself(log).is_some() {
             return None;
         }
+        self.refused_by.insert(by);
         if !self.rules.believes_refusal(self.identity.cluster.is_some()) {
             let text = format!("{by} does not trust this node's disk, and expects disk {disk}; this may be temporary");
             return Some((text, false));
         }
-        self.refused_by.insert(by);
         let text = format!(
             "{by} expects this node to have disk {disk}, but it has disk {own}, so it neither votes nor starts \
              elections; help: restore its old data directory or, if a majority still has its disks, run `client \
@@ -153,6 +153,11 @@ impl Trust {
         }
         let since = self.identity.since(self.own.node).term;
         if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
+    }
+
+    /// Does the cluster distrust this node? Its own log may say so, or a majority of the nodes.
+    pub(crate) fn is_rejected(&self, log: &DiskEntries) -> bool {
+        self.distrust_itself(log).is_some() || self.refused_by.len() >= majority(self.own.size as usize)
     }
 
     /// Does a vote of this peer count in `term`? (A node that knows of a readmission has heard the leader of that
@@ -220,6 +225,9 @@ impl Trust {
         let before = std::mem::replace(&mut self.identity, identity);
         if before == self.identity {
             return None;
+        }
+        if before.since(self.own.node) < self.identity.since(self.own.node) {
+            self.refused_by.clear();
         }
         let strangers = std::mem::take(&mut self.strangers);
         self.strangers = strangers.into_iter().filter(|(_, hello)| self.distrust(hello, 0, log).is_some()).collect();

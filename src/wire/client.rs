@@ -158,7 +158,8 @@ const LOCAL: Form<bool> = Form {
 /// Why a request was not done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorCode {
-    /// No leader is known; an election may be on its way. Try again, here or elsewhere.
+    /// No leader is known; an election may be on its way. Or the node is not ready for a local read. Try again, here or
+    /// elsewhere.
     NoLeader,
     /// Too many requests already wait. Try again later.
     Busy,
@@ -300,9 +301,22 @@ pub enum Answer {
 const HELP: &str =
     "one request per line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
+const NOT_READY: &str = "not ready: ";
+
 impl Answer {
     pub fn error(code: ErrorCode, text: &str) -> Answer {
         Answer::Error { code, text: text.to_string() }
+    }
+
+    /// The answer to a local read at a node whose copy may lack its data. Released clients retry after `no-leader`.
+    pub(crate) fn not_ready(why: &str) -> Answer {
+        Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY}{why}"))
+    }
+
+    /// The reason, if this answer says that the node is not ready for a local read.
+    #[doc(hidden)]
+    pub fn why_not_ready(&self) -> Option<&str> {
+        if let Answer::Error { code: ErrorCode::NoLeader, text } = self { text.strip_prefix(NOT_READY) } else { None }
     }
 
     /// The answer to a line that [`Request::decode`] could not read.

@@ -10,6 +10,7 @@ use crate::node::answers::reply::Reply;
 use crate::node::answers::{Answers, write_all};
 use crate::node::event_log::client_lines::ClientLines;
 use crate::node::inbox::ReplyTo;
+use crate::requests::local_reads::LocalReads;
 use crate::requests::{Response, questions};
 use crate::text::random::Random;
 use crate::wire::client::{Answer, Request};
@@ -18,12 +19,18 @@ pub struct Clients {
     /// The connections whose answers this turn must write.
     to_write: Vec<Arc<Answers>>,
     lines: ClientLines,
+    pub local_reads: LocalReads,
     random: Random,
 }
 
 impl Clients {
     pub fn new(now: Duration) -> Clients {
-        Clients { to_write: Vec::new(), lines: ClientLines::new(now), random: Random::from_os() }
+        Clients {
+            to_write: Vec::new(),
+            lines: ClientLines::new(now),
+            local_reads: LocalReads::default(),
+            random: Random::from_os(),
+        }
     }
 
     /// Logs the line of a response, and sends its answer.
@@ -40,7 +47,8 @@ impl Clients {
         let reply = match request {
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
             Request::Status => Answer::Status(Box::new(replica.status())).into(),
-            read => Reply::Page(questions::page(read, &replica.store, replica.heard())),
+            read if read.is_read() => Reply::Page(questions::page(read, &replica.store, replica.heard())),
+            local => Reply::Page(self.local_reads.page(local, &replica.raft, &replica.store, replica.heard())),
         };
         self.reply(to, reply);
     }

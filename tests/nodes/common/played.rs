@@ -134,7 +134,8 @@ pub fn gave_up(output: &Output, parts: &[&str]) {
     // Before that it may have said what it waits for.
     let waits = |line: &&str| {
         let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
-        starts.iter().any(|start| line.starts_with(&format!("client: {start}")))
+        let not_ready = ["no node is ready yet", "the node is not ready yet"];
+        starts.iter().chain(&not_ready).any(|start| line.starts_with(&format!("client: {start}")))
     };
     let lines: Vec<&str> = why.lines().skip_while(waits).collect();
     let [first, tried @ .., help] = &lines[..] else { panic!("one line: {why}") };

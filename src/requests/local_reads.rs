@@ -1,0 +1,40 @@
+//! Reads with `local`, which a node answers in any role and without a majority.
+//!
+//! After a restart the store is at the snapshot, and stays there until a leader sends its commit index. A local read
+//! must not deny the entries after it. So it uses a copy of the store, with all entries that the node knows to be
+//! committed. The store itself, and with it snapshots and sessions, follows only the commit index.
+
+use std::iter;
+use std::time::Duration;
+
+use super::questions::{self, Lines};
+use crate::raft::Raft;
+use crate::store::Store;
+use crate::wire::client::{Answer, Request};
+
+#[derive(Default)]
+pub struct LocalReads {
+    /// The copy that is ahead of the store. The first read that needs it makes it; it shares all strings.
+    ahead: Option<Store>,
+}
+
+impl LocalReads {
+    /// The answer to a local `log`, `get` or `keys`. `heard` is as in [`questions::page`].
+    pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, heard: Option<Duration>) -> Lines {
+        if let Some(why) = raft.why_not_readable() {
+            return Box::new(iter::once(Answer::not_ready(&why)));
+        }
+        if store.last_applied() >= raft.known_committed() {
+            return questions::page(request, store, heard);
+        }
+        drop(self.take_outdated(store));
+        let ahead = self.ahead.get_or_insert_with(|| store.clone());
+        raft.committed_after(ahead.last_applied()).for_each(|entry| _ = ahead.apply(entry));
+        questions::page(request, ahead, heard)
+    }
+
+    /// Gives the copy away once the store has caught up with it. It may be large, so the caller frees it.
+    pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
+        self.ahead.take_if(|ahead| ahead.last_applied() <= store.last_applied())
+    }
+}

@@ -1,0 +1,140 @@
+//! Reads of a node's local copy, with real processes: a node has its data, or says that it is not ready.
+#![cfg(unix)] // SIGKILL
+
+use std::fs;
+use std::process::Output;
+
+use crate::common::web::Web;
+use crate::common::{Lab, TempDir, copy_folder, played};
+use crate::missing_entry::{append_everywhere, kill_all};
+use raft_lab::event::Fact;
+
+fn client(lab: &Lab, arguments: &[&str]) -> Output {
+    played::client(&[&lab.peers()], arguments)
+}
+
+/// A cluster with the key "a" and some strings, and these as `client log` prints them.
+fn with_data(settings: &[(&str, &str)]) -> (Lab, String) {
+    let lab = Lab::start_with(3, settings);
+    (1..=20).for_each(|number| _ = lab.append(&format!("string {number}")));
+    assert!(client(&lab, &["put", "a", "cat"]).status.success());
+    append_everywhere(&lab, "last");
+    lab.wait_for_trust();
+    let log = lab.wait_for_equal_logs().join("\n") + "\n";
+    (lab, log)
+}
+
+fn wait_until_not_ready(lab: &Lab, node: usize, why: &str) {
+    let expected = format!("error no-leader not ready: {why}");
+    for request in ["log local", "get \"a\" local", "keys local"] {
+        lab.wait_until(&expected, || lab.ask(node, request).ok().filter(|answer| *answer == [expected.clone()]));
+    }
+}
+
+fn a_single_survivor_serves_its_data(settings: &[(&str, &str)]) {
+    let (mut lab, log) = with_data(settings);
+    kill_all(&mut lab);
+    let seen = lab.events(2).len();
+    lab.start_node(2);
+    let before = lab.wait_until("a status", || lab.status(2));
+    let output = client(&lab, &["log", "--stale"]);
+    played::done(&output, &log);
+    let applied = format!("applied through {},", before.last.index);
+    assert!(played::text(&output.stderr).contains(&applied), "{}", played::text(&output.stderr));
+    played::done(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
+    played::done(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
+    assert_eq!(Web::start(&lab, &[]).get(2, "/keys/a").expect(200).body, "[\"cat\"]\n");
+
+    let after = lab.wait_until("a status", || lab.status(2));
+    assert_eq!([after.commit, after.applied], [before.snapshot.index; 2], "only local reads change");
+    assert_eq!(after.snapshot, before.snapshot);
+    assert!(!lab.events(2)[seen..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })), "{}", lab.story());
+    lab.start_node(1);
+    let added = format!("{} \"added\"\n", lab.append("added"));
+    assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string is there once");
+    lab.judge();
+}
+
+#[test]
+fn a_single_survivor_serves_its_log() {
+    a_single_survivor_serves_its_data(&[]);
+}
+
+#[test]
+fn a_single_survivor_serves_its_snapshot_and_the_entries_after_it() {
+    a_single_survivor_serves_its_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+}
+
+#[test]
+fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
+    let (mut lab, log) = with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+    kill_all(&mut lab);
+    let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
+    let unknown = "it does not know yet which entries are committed";
+    // The last start shows that the one before it has not saved the snapshot as all that is committed.
+    for (content, why) in
+        [(Some("99@1 00000000\n"), "it is missing committed entry 99@1"), (Some("junk"), unknown), (None, unknown)]
+    {
+        lab.kill(1);
+        content.into_iter().for_each(|content| fs::write(&file, content).unwrap());
+        lab.start_node(1);
+        wait_until_not_ready(&lab, 1, why);
+        let response = web.get(1, "/keys/a").expect(503);
+        assert!(response.error().starts_with(&format!("node_1 is not ready: {why}; ")), "{}", response.error());
+    }
+    for whom in [&["--stale"][..], &["--node", "1"]] {
+        let output = client(&lab, &[&["--timeout", "2", "log"], whom].concat());
+        played::gave_up(&output, &[&format!(": not ready: {unknown}\n"), "help: no majority. Start node_2 or node_3"]);
+        assert_eq!(played::text(&output.stdout), "");
+    }
+    lab.start_node(2);
+    played::done(&client(&lab, &["log", "--node", "1"]), &log);
+    web.get(1, "/keys/a").expect(200);
+}
+
+/// First with a new disk, then with the old one that a readmission has replaced.
+#[test]
+fn a_stale_read_leaves_an_untrusted_node() {
+    let (mut lab, log) = with_data(&[]);
+    let is_skipped = |lab: &Lab, log: &str| {
+        wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
+        played::done(&client(lab, &["log", "--stale"]), log);
+    };
+    let (own, old) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
+    lab.kill(1);
+    fs::rename(&own, &old).unwrap();
+    lab.start_node(1);
+    is_skipped(&lab, &log);
+    lab.readmit(1);
+    append_everywhere(&lab, "newer");
+    let log = lab.wait_for_equal_logs().join("\n") + "\n";
+    played::done(&client(&lab, &["log", "--node", "1"]), &log);
+
+    lab.kill(1);
+    fs::remove_dir_all(&own).and_then(|()| fs::rename(&old, &own)).unwrap();
+    lab.start_node(1);
+    is_skipped(&lab, &log);
+}
+
+/// node_1 keeps its data while the two others are restored from older copies.
+#[test]
+fn a_conflicting_log_is_read_only_by_name() {
+    let (mut lab, older) = with_data(&[]);
+    let backup = TempDir::new();
+    (2..=3).for_each(|node| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string())));
+    append_everywhere(&lab, "only on node_1");
+    let newer = lab.wait_for_equal_logs().join("\n") + "\n";
+    kill_all(&mut lab);
+    for node in 2..=3 {
+        copy_folder(&backup.path().join(node.to_string()), &lab.data_dir(node));
+        lab.start_node(node);
+    }
+    let added = format!("{} \"since the restore\"\n", lab.append("since the restore"));
+    lab.wait_for_equal_logs();
+    lab.start_node(1);
+    lab.wait_for_lines(1, "has a conflicting log", 1);
+    played::done(&client(&lab, &["log", "--node", "1"]), &newer);
+    played::done(&client(&lab, &["log", "--stale"]), &(older + &added));
+    (2..=3).for_each(|node| lab.kill(node));
+    played::gave_up(&client(&lab, &["--timeout", "2", "log", "--stale"]), &["conflicts with the leader's; use --node"]);
+}
