@@ -80,10 +80,12 @@ fn idle_clients_make_room_and_busy_ones_do_not() {
             let _ = client.send_bytes(b"append \"");
             half.push(client);
         }
-        let output = played::client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
         let answer = ask(&mut lab.open(1), "status");
-        if String::from_utf8_lossy(&output.stderr).contains("too many clients") && answer.starts_with("error ") {
-            break (output, answer);
+        if answer.starts_with("error ") {
+            let output = played::client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
+            if String::from_utf8_lossy(&output.stderr).contains("too many clients") {
+                break (output, answer);
+            }
         }
         assert!(half.len() < 250, "{answer}");
     };
