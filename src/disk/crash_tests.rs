@@ -73,8 +73,12 @@ fn boots(files: &Files, history: &History, base: u64, point: &str) -> Vec<String
     history.append(&mut wal, &[vote(9, 1), entry(next, 9, "after the crash")]);
     let bytes = wal.log_bytes();
     drop(wal);
-    for name in self::files(&dir.0).keys() {
+    let left = self::files(&dir.0);
+    for name in left.keys() {
         assert!(!name.ends_with(".tmp"), "{point}: {name} is left");
+    }
+    for name in files.keys().filter(|name| !left.contains_key(*name)) {
+        assert!(notes.iter().any(|note| note.contains(name)), "{point}: {name} is removed without a line: {notes:?}");
     }
     let again = open(&dir.0, ME, SIZE).unwrap_or_else(|error| panic!("{point}, again: {error}"));
     history.expect(&again, base);

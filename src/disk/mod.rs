@@ -4,8 +4,9 @@
 //!   Batches go to the file with the highest number.
 //! - `snapshot.N`: the state machine as text ([`crate::store::snapshot`] has the format): everything before `wal.N`
 //!   begins. The node's log is the snapshot with the highest number, if there is one, then `wal.N`,
-//!   `wal.N+1` … Files with lower numbers are ignored and deleted.
-//! - `snapshot.N.tmp`, `received.K.tmp` and other names with `.tmp`: unfinished files; the next start removes them.
+//!   `wal.N+1` … Files with lower numbers are ignored and deleted; a start logs which ones.
+//! - `snapshot.N.tmp`, `received.K.tmp` and other names with `.tmp`: unfinished files; the next start removes them and
+//!   logs that.
 //! - `format`: the number of the directory's format. `format.rs` brings an older one to today's.
 //! - `committed`: through which entry the log is committed; a note for the next start (`committed.rs`).
 //! - `lock`: held while the node runs; its content means nothing.
@@ -38,7 +39,7 @@
 //! | in `seal` or `install` | a last file without a whole opening | removes that file and logs that |
 //! | after `seal` | `wal.N+1`, but no `snapshot.N+1` | uses all files: the log before `wal.N+1` has its base |
 //! | in `install`, before the rename | `wal.N+1`, whose base no file before it has | removes `wal.N+1` and logs that |
-//! | after the rename | `snapshot.N+1`, perhaps older files | uses `snapshot.N+1` and `wal.N+1`, deletes the others |
+//! | after the rename | `snapshot.N+1`, perhaps older files | uses it and `wal.N+1`, deletes the others and logs that |
 //!
 //! Anything else is damage: a missing file, a bad record that is not at the end of the last file, a snapshot with a
 //! wrong checksum, a base that differs from its snapshot.

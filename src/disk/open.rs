@@ -9,7 +9,7 @@ use super::committed::{self, Note};
 use super::directory::{self, Files, snapshot_name};
 use super::error::{DiskError, OrCannot, corrupt};
 use super::format;
-use super::log_text::{self, FIRST_BATCH, LogEnd, wal_name};
+use super::log_text::{self, FIRST_BATCH, FIRST_FILE, LogEnd, wal_name};
 use super::record::Owner;
 use super::recover::{Recovered, Recovery};
 use super::snapshots::{self, SnapshotFile};
@@ -32,7 +32,7 @@ pub struct Opened {
     pub committed: Option<LogEnd>,
     /// The directory was empty: the disk is new.
     pub new_disk: bool,
-    /// What was mended, in words, for the log. Empty after a clean end.
+    /// What was mended or removed, in words, for the log. Empty after a clean end.
     pub notes: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
         }
     };
     directory::sync(dir)?;
-    remove_garbage(dir, &files, &found)?;
+    notes.extend(remove_garbage(dir, &files, &found)?);
 
     lengths.retain(|(number, _)| *number < found.active);
     let (last_batch, opening) = (found.log.last_batch.max(FIRST_BATCH), found.log.opening as u64);
@@ -167,16 +167,33 @@ fn write_and_sync(file: &mut File, path: &Path, at: u64, bytes: &[u8]) -> Result
 }
 
 /// Removes the files that are no longer valid, or never were, for good: a dropped log file must not come back after
-/// what is written from now on.
-fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<(), DiskError> {
-    let wals = found.discard.iter().map(|number| dir.join(wal_name(*number)));
-    let snapshots = files.snapshots.iter().filter(|number| Some(**number) != found.snapshot);
-    let snapshots = snapshots.map(|number| dir.join(snapshot_name(*number)));
-    let garbage: Vec<_> = wals.chain(snapshots).chain(files.temporary.iter().cloned()).collect();
-    for path in &garbage {
-        directory::remove(path)?;
+/// what is written from now on. Returns the lines that say so; for an incomplete log file that is `found.torn`.
+fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<String>, DiskError> {
+    let newest = found.snapshot.unwrap_or(FIRST_FILE);
+    let (replaced, incomplete): (Vec<u64>, Vec<u64>) = found.discard.iter().partition(|number| **number < newest);
+    let snapshots = files.snapshots.iter().copied().filter(|number| *number < newest).map(snapshot_name);
+    let mut replaced: Vec<String> = snapshots.chain(replaced.into_iter().map(wal_name)).collect();
+    replaced.sort();
+
+    let names = replaced.iter().cloned().chain(incomplete.into_iter().map(wal_name));
+    let garbage: Vec<_> = names.map(|name| dir.join(name)).chain(files.temporary.iter().cloned()).collect();
+    garbage.iter().try_for_each(|path| directory::remove(path))?;
+    if !garbage.is_empty() {
+        directory::sync(dir)?;
     }
-    if garbage.is_empty() { Ok(()) } else { directory::sync(dir) }
+
+    let unfinished = files.temporary.iter().map(|path| format!("{}: removed an unfinished file", path.display()));
+    // A crash just after a snapshot leaves the same files as a backup that was copied over newer data.
+    let replaced = (!replaced.is_empty()).then(|| {
+        format!(
+            "{}: removed {}, which the newer {} replaces. If you copied a backup here, it was not restored; help: \
+             stop all nodes, empty their data directories, and copy the backup again",
+            dir.display(),
+            replaced.join(", "),
+            snapshot_name(newest)
+        )
+    });
+    Ok(unfinished.chain(replaced).collect())
 }
 
 fn check_owner(dir: &Path, found: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {

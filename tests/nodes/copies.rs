@@ -74,6 +74,29 @@ fn the_newest_copy_with_a_snapshot_is_kept() {
     copies_of_a_running_cluster("256");
 }
 
+/// The backup is copied over a directory with a newer snapshot. The node says what it removes, and its advice works.
+#[test]
+fn a_backup_over_newer_files_is_not_removed_silently() {
+    let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    lab.append("good");
+    let (good, backup) = (lab.wait_for_equal_logs(), TempDir::new());
+    lab.kill(1);
+    copy_folder(&lab.data_dir(1), backup.path());
+    lab.start_node(1);
+    lab.append(&"mistake ".repeat(200));
+    lab.wait_for_lines(1, " SNAPSHOT ", 1);
+    lab.kill(1);
+    copy_folder(backup.path(), &lab.data_dir(1));
+    lab.start_node(1);
+    lab.wait_for_lines(1, ": removed wal.1, which the newer snapshot.2 replaces. If you copied a backup here", 1);
+
+    lab.kill(1);
+    fs::remove_dir_all(lab.data_dir(1)).expect("a directory");
+    copy_folder(backup.path(), &lab.data_dir(1));
+    lab.start_node(1);
+    assert_eq!(lab.wait_for_equal_logs(), good);
+}
+
 /// A second process runs with a copy of the directory. Nothing that it says differs, but the two replace each other's
 /// connections.
 #[test]
