@@ -186,7 +186,7 @@ fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<St
     // A crash just after a snapshot leaves the same files as a backup that was copied over newer data.
     let replaced = (!replaced.is_empty()).then(|| {
         format!(
-            "{}: removed {}, which the newer {} replaces. If you copied a backup here, it was not restored; help: \
+            "{}: removed {}, which {} replaces. If the removed files came from a backup, it was not restored; help: \
              stop all nodes, empty their data directories, and copy the backup again",
             dir.display(),
             replaced.join(", "),

@@ -88,7 +88,7 @@ fn a_backup_over_newer_files_is_not_removed_silently() {
     lab.kill(1);
     copy_folder(backup.path(), &lab.data_dir(1));
     lab.start_node(1);
-    lab.wait_for_lines(1, ": removed wal.1, which the newer snapshot.2 replaces. If you copied a backup here", 1);
+    lab.wait_for_lines(1, ": removed wal.1, which snapshot.2 replaces. If the removed files came from a backup", 1);
 
     lab.kill(1);
     fs::remove_dir_all(lab.data_dir(1)).expect("a directory");
