@@ -11,10 +11,13 @@
 use std::collections::BTreeSet;
 
 use super::state::{MissingEntry, Raft, SavedCommit, State};
-use super::trust::MAX_TERM_JUMP;
 use crate::event::{Fact, Reason};
 use crate::types::message::{Body, Kind};
-use crate::types::{EntryId, NodeId};
+use crate::types::{EntryId, NodeId, Term};
+
+/// No log file is this many terms older than its `committed`. That file has no checksum, and a damaged term in it must
+/// not spread to the cluster.
+const MAX_TERM_LAG: Term = 1_000_000;
 
 impl Raft {
     /// The committed entry that this node waits for, if there is one.
@@ -24,8 +27,10 @@ impl Raft {
 
     /// Begins to wait for the entry `id`. `sum` is the checksum of the log through it.
     pub(super) fn wait_for_entry(&mut self, id: EntryId, sum: u32) {
-        let missing = MissingEntry { id, sum, peers_without: BTreeSet::new(), is_logged: false };
-        self.saved_commit = SavedCommit::Missing(missing);
+        if id.term <= self.current_term() + MAX_TERM_LAG {
+            let missing = MissingEntry { id, sum, peers_without: BTreeSet::new(), is_logged: false };
+            self.saved_commit = SavedCommit::Missing(missing);
+        }
     }
 
     /// Applies the election restriction (§5.4.1) to the missing entry. `last` is the candidate's last entry.
@@ -72,7 +77,11 @@ impl Raft {
         if self.log.contains(id, sum) {
             self.end_wait(id, format!("recovered committed entry {id}"));
         } else if snapshot.index > id.index && snapshot.term >= id.term {
-            self.end_wait(snapshot, format!("recovered: the snapshot through {snapshot} replaces entry {id}"));
+            // A snapshot does not show its entries, so the line does not claim that this one is among them.
+            self.end_wait(
+                snapshot,
+                format!("stopped waiting for entry {id}: the snapshot through {snapshot} covers its index"),
+            );
         } else if committed.index >= id.index || committed.term > id.term {
             // Terms never fall along a log, so a committed entry of a later term also excludes it.
             self.give_up(id, &format!("the cluster has committed {committed} without it"));
@@ -98,17 +107,18 @@ impl Raft {
         let peers: Vec<String> = self.peers().iter().map(NodeId::to_string).collect();
         self.error(format!(
             "committed entry {id} is missing from this node's log. Until it has the entry, it starts no election and \
-             waits for {}; help: start all nodes. If one is gone for good, stop this node and delete its file \
-             `committed`, which gives up the entry. See \"A missing entry\" in client/data.md",
+             waits for {}; help: start all nodes, unless you have just restored a backup. If a node or its disk is \
+             gone for good, stop this node and delete its file `committed`, which gives up the entry. See \"A missing \
+             entry\" in client/data.md",
             peers.join(", ")
         ));
     }
 
     /// An older log file also has an older term. The node returns to the term of the entry, so that it acknowledges
-    /// nothing to a leader from before it. (A term that the peers would reject comes from a damaged file.)
+    /// nothing to a leader from before it.
     fn restore_term(&mut self, id: EntryId) {
         let from = self.current_term();
-        if from < id.term && id.term < MAX_TERM_JUMP {
+        if from < id.term {
             let why = Reason::Other(format!("entry {id} is committed"));
             self.set_term_and_vote(id.term, None);
             self.become_follower(None, why.clone());

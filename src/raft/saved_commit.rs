@@ -9,12 +9,12 @@ use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
     /// Before its start this node knew that the log was committed through `last`, with this checksum. Call it before
-    /// the first step. If neither the snapshot nor the log has that entry, the node waits for it, and the first step
-    /// logs that.
+    /// the first step. If the log lacks that entry, the node waits for it, and the first step logs that. An entry
+    /// before the end of the snapshot is outdated, and is ignored.
     pub fn remember_committed(&mut self, last: EntryId, sum: u32) {
-        if last.index <= self.log.base().index || self.log.contains(last, sum) {
+        if self.log.contains(last, sum) {
             self.saved_commit = SavedCommit::Through(last.index);
-        } else {
+        } else if last.index > self.log.base().index {
             self.wait_for_entry(last, sum);
         }
     }
@@ -37,7 +37,9 @@ impl Raft {
     /// Why a local read could deny data that the cluster has; `None`: it may be answered.
     pub(crate) fn why_not_readable(&self) -> Option<String> {
         match &self.saved_commit {
-            _ if self.trust.is_rejected(self.log.about_disks()) => Some("the cluster does not trust its disk".into()),
+            _ if self.trust.is_rejected(self.leader(), self.log.about_disks()) => {
+                Some("the cluster does not trust its disk".into())
+            }
             // No leader will repair this log, and its data may exist nowhere else.
             _ if self.contradiction.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),

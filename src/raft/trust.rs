@@ -12,7 +12,7 @@ use crate::types::{Command, Disk, DiskId, Hello, Identity, NodeId, Record, Role,
 /// would use up the terms ([`MAX_NUMBER`]).
 ///
 /// [`MAX_NUMBER`]: crate::types::MAX_NUMBER
-pub(super) const MAX_TERM_JUMP: Term = 1_000_000_000;
+const MAX_TERM_JUMP: Term = 1_000_000_000;
 
 impl Raft {
     /// How this node introduces itself in the first line on each connection. Send it only when the last step is on

@@ -155,9 +155,10 @@ impl Trust {
         if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
     }
 
-    /// Does the cluster distrust this node? Its own log may say so, or a majority of the nodes.
-    pub(crate) fn is_rejected(&self, log: &DiskEntries) -> bool {
-        self.distrust_itself(log).is_some() || self.refused_by.len() >= majority(self.own.size as usize)
+    /// Does the cluster distrust this node? Its own log may say so, or its leader; without a leader, any peer.
+    pub(crate) fn is_rejected(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
+        let counts = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
+        self.distrust_itself(log).is_some() || self.refused_by.iter().any(counts)
     }
 
     /// Does a vote of this peer count in `term`? (A node that knows of a readmission has heard the leader of that

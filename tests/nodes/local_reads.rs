@@ -72,9 +72,13 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
     let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
     let unknown = "it does not know yet which entries are committed";
     // The last start shows that the one before it has not saved the snapshot as all that is committed.
-    for (content, why) in
-        [(Some("99@1 00000000\n"), "it is missing committed entry 99@1"), (Some("junk"), unknown), (None, unknown)]
-    {
+    for (content, why) in [
+        (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
+        (Some("junk"), unknown),
+        (Some("99@999999999 00000000\n"), unknown),
+        (Some("1@1 00000000\n"), unknown),
+        (None, unknown),
+    ] {
         lab.kill(1);
         content.into_iter().for_each(|content| fs::write(&file, content).unwrap());
         lab.start_node(1);
@@ -112,8 +116,25 @@ fn a_stale_read_leaves_an_untrusted_node() {
 
     lab.kill(1);
     fs::remove_dir_all(&own).and_then(|()| fs::rename(&old, &own)).unwrap();
+    lab.kill(3);
     lab.start_node(1);
     is_skipped(&lab, &log);
+}
+
+#[test]
+fn a_stale_read_leaves_a_node_of_another_cluster() {
+    let (mut lab, log) = with_data(&[]);
+    let mut other = Lab::start(3);
+    append_everywhere(&other, "foreign");
+    kill_all(&mut other);
+    lab.kill(1);
+    fs::remove_dir_all(lab.data_dir(1)).unwrap();
+    copy_folder(&other.data_dir(1), &lab.data_dir(1));
+    lab.start_node(1);
+    wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
+    played::done(&client(&lab, &["log", "--stale"]), &log);
+    (2..=3).for_each(|node| lab.kill(node));
+    lab.wait_until("alone, it serves its own data", || lab.log(1).filter(|log| log.len() == 1));
 }
 
 /// node_1 keeps its data while the two others are restored from older copies.

@@ -48,6 +48,7 @@ impl Clients {
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
             Request::Status => Answer::Status(Box::new(replica.status())).into(),
             read if read.is_read() => Reply::Page(questions::page(read, &replica.store, replica.heard())),
+            _ if replica.node.is_rejected() => Answer::not_ready("a majority of the nodes rejects it").into(),
             local => Reply::Page(self.local_reads.page(local, &replica.raft, &replica.store, replica.heard())),
         };
         self.reply(to, reply);
