@@ -65,6 +65,15 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
     }
 }
 
+/// The `help:` line for a cluster without a leader, in which a node waits for an entry that it has lost.
+fn missing_entry_help(options: &Options, node: NodeId, stopped: &[NodeId]) -> String {
+    let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/data.md");
+    match stopped {
+        [] => help,
+        _ => format!("{help}. Unless you have just restored a backup, {}", options.runner().start(stopped)),
+    }
+}
+
 /// The error if the connected node has refused a request, and every other node would do the same.
 pub fn refused<C>(route: &Route<C>, why: &str) -> String {
     format!("{} {why}", name(route.status().map(|status| status.node), route.address().unwrap_or_default()))
@@ -83,11 +92,7 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
     let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
     let waiting = route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
     let no_majority = || match waiting {
-        Some(status) if !stopped.is_empty() && options.audience == Audience::Terminal => format!(
-            "help: {} is missing a committed entry, which a stopped node may have: {}",
-            status.node,
-            options.runner().start(&stopped)
-        ),
+        Some(status) if options.audience == Audience::Terminal => missing_entry_help(options, status.node, &stopped),
         _ => majority_help(options, &stopped),
     };
     let not_ready = || match majority(options.cluster.size() as usize) + stopped.len() > options.cluster.size() as usize
