@@ -550,14 +550,15 @@ fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
     drop(taken);
 }
 
-/// With the commands of client/data.md.
+/// With the commands of client/data.md: first only the file `committed` is deleted, then all files.
 fn a_wiped_volume_is_readmitted(lab: &Lab) {
-    let page = include_str!("../client/data.md");
-    let (_, commands) =
-        page.split_once("```\ndocker container stop node_3\n").expect("client/data.md empties a volume");
-    let (commands, _) = commands.split_once("docker exec lab client readmit node_3\n").expect("and readmits");
-    lab.stop("node_3");
-    said(Command::new("sh").args(["-ec", commands]));
+    for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
+        let (_, section) = include_str!("../client/data.md").split_once(heading).expect("a heading of client/data.md");
+        let (_, commands) = section.split_once("```\ndocker container stop node_3\n").expect("it stops the node");
+        lab.all_have(&NODES, &["SET 5"]);
+        lab.stop("node_3");
+        said(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));
+    }
     let readmitted = lab.client(&["readmit", "node_3"]);
     assert!(readmitted.ends_with(" node_3 is trusted again, with its new disk\n"), "{readmitted}");
     lab.all_have(&NODES, &["SET 5"]);
