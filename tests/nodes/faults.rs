@@ -142,8 +142,16 @@ fn a_held_vote_waits_as_long_as_its_candidate_lives() {
     let [candidate, voter] = lab.others(leader)[..] else { panic!() };
     (1..=3).for_each(|node| order(&lab, node, "timer off"));
     [leader, voter].iter().for_each(|node| order(&lab, *node, &format!("hold {candidate}")));
-    order(&lab, candidate, "timeout");
-    lab.wait_for_lines(candidate, &format!("node_{voter} lost: no answer"), 1);
+    // A line that the voter sent before the hold may arrive after the request, and count as its answer. Then ask again.
+    let mut asked: Option<Instant> = None;
+    lab.wait_until("the candidate gives up the connection", || {
+        let is_lost = !lab.lines_with(candidate, &format!("node_{voter} lost: no answer")).is_empty();
+        if !is_lost && asked.is_none_or(|asked| asked.elapsed() > Duration::from_secs(8)) {
+            order(&lab, candidate, "timeout");
+            asked = Some(Instant::now());
+        }
+        is_lost.then_some(())
+    });
     lab.wait_for_lines(candidate, &format!("node_{voter} connected"), 2);
     assert!(lab.lines_with(candidate, "candidate -> leader").is_empty(), "{}", lab.story());
     order(&lab, voter, &format!("pass {candidate}"));
