@@ -77,13 +77,14 @@ fn the_entry_survives(lab: &mut Lab, damaged: usize, behind: &[usize], how: Dama
     let entry = saved_entry(lab, damaged);
     damage(lab, damaged, how);
 
-    let (leaders, seen) = (lab.leaders(), lab.events(damaged).len());
+    let pre_votes = |lab: &Lab| {
+        let lines = lab.lines_with(behind[0], &format!(" to node_{damaged}"));
+        lines.iter().filter(|line| line.contains("pre-vote")).count()
+    };
+    let (leaders, seen, before) = (lab.leaders(), lab.events(damaged).len(), pre_votes(lab));
     [&[damaged], behind].concat().into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_lines(damaged, &format!(", but {entry} is committed"), 3);
-    lab.wait_until("it asks for pre-votes", || {
-        let asked = |node: &usize| lab.lines_with(*node, &format!(" to node_{damaged}")).into_iter();
-        behind.iter().flat_map(asked).any(|line| line.contains("pre-vote")).then_some(())
-    });
+    lab.wait_until("it asks for pre-votes", || (pre_votes(lab) > before).then_some(()));
     assert_eq!(lab.leaders(), leaders, "{}", lab.story());
     let mut errors = Vec::new();
     for event in lab.events(damaged).split_off(seen) {
