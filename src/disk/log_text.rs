@@ -28,11 +28,11 @@
 //! e0a1c7d2 2.3/3 entry 101@3 append "SET 5"
 //! ```
 
-use std::fmt::{self, Write};
+use std::fmt;
 
 use super::record::{Owner, WalLine, push_owner, push_record, read_line};
 use crate::text::checksum::crc32;
-use crate::text::{find, hex, number};
+use crate::text::{find, hex, number, push_hex, push_number};
 use crate::types::sum::chain_entry;
 use crate::types::{EntryId, MAX_NUMBER, Persistent, Record, SnapshotMeta};
 
@@ -128,13 +128,18 @@ pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
 /// Adds a line. The checksum covers what follows it, so it is filled in last.
 pub(super) fn push_line(out: &mut String, place: RecordPlace, push_body: impl FnOnce(&mut String)) {
     let start = out.len();
-    // Writing to a String cannot fail.
-    let _ = write!(out, "00000000 {place} ");
+    // Every entry passes here on every node, so this needs no formatter.
+    for (before, number) in [("00000000 ", place.batch), (".", place.pos), ("/", place.count)] {
+        out.push_str(before);
+        push_number(out, number);
+    }
+    out.push(' ');
     push_body(out);
     let summed = &out.as_bytes()[start + "00000000 ".len()..];
-    assert!(!summed.contains(&b'\n'), "a record is one line");
-    let sum = crc32(0, summed);
-    out.replace_range(start..start + "00000000".len(), &format!("{sum:08x}"));
+    assert!(find(summed, b'\n').is_none(), "a record is one line");
+    let mut sum = String::with_capacity("00000000".len());
+    push_hex(&mut sum, u64::from(crc32(0, summed)), 8);
+    out.replace_range(start..start + sum.len(), &sum);
     out.push('\n');
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Shutdown, TcpStream};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,14 @@ const FRESH: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Slots {
     most: usize,
+    /// The last number given to a caller or to the beginning of an idle time. The smallest number is the oldest.
+    last: AtomicU64,
     taken: Mutex<Taken>,
     given_back: Condvar,
 }
 
 #[derive(Debug)]
 struct Taken {
-    /// The last number given to a caller or to the beginning of an idle time. The smallest number is the oldest.
-    last: u64,
     connections: BTreeMap<u64, Holder>,
     /// When a caller last got a slot.
     got_at: Instant,
@@ -33,10 +33,19 @@ struct Taken {
 #[derive(Debug)]
 struct Holder {
     stream: Arc<TcpStream>,
-    /// Its number among the idle ones, and since when it is idle; `None` while it is busy.
-    idle: Option<(u64, Instant)>,
+    activity: Arc<Mutex<Activity>>,
     /// Requests under way. A connection whose client waits for answers is not idle either.
     unanswered: Arc<AtomicUsize>,
+}
+
+/// It changes twice for each request, so each connection has its own lock for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Activity {
+    /// Its number among the idle ones, and since when it is idle.
+    Idle(u64, Instant),
+    Busy,
+    /// Its slot has gone to another caller.
+    Closed,
 }
 
 /// The slot of one connection. Dropping it frees the slot.
@@ -44,14 +53,15 @@ struct Holder {
 pub struct Slot {
     slots: Arc<Slots>,
     number: u64,
+    activity: Arc<Mutex<Activity>>,
     /// How many requests have no answer yet, while the connection's thread already reads on.
     pub unanswered: Arc<AtomicUsize>,
 }
 
 impl Slots {
     pub fn new(most: usize) -> Arc<Slots> {
-        let taken = Taken { last: 0, connections: BTreeMap::new(), got_at: Instant::now() };
-        Arc::new(Slots { most, taken: Mutex::new(taken), given_back: Condvar::new() })
+        let taken = Taken { connections: BTreeMap::new(), got_at: Instant::now() };
+        Arc::new(Slots { most, last: AtomicU64::new(0), taken: Mutex::new(taken), given_back: Condvar::new() })
     }
 
     /// A slot for this connection, which is idle until [`Slot::busy`] is called. `None`: all are taken, and no
@@ -82,12 +92,17 @@ impl Slots {
         if taken.connections.len() >= self.most && !taken.close_longest_idle(idle) {
             return None;
         }
-        let number = taken.next();
+        let number = self.next();
         taken.got_at = Instant::now();
-        let (idle, unanswered) = (Some((number, taken.got_at)), Arc::<AtomicUsize>::default());
-        let connection = Holder { stream: stream.clone(), idle, unanswered: unanswered.clone() };
+        let activity = Arc::new(Mutex::new(Activity::Idle(number, taken.got_at)));
+        let unanswered = Arc::<AtomicUsize>::default();
+        let connection = Holder { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
         taken.connections.insert(number, connection);
-        Some(Slot { slots: self.clone(), number, unanswered })
+        Some(Slot { slots: self.clone(), number, activity, unanswered })
+    }
+
+    fn next(&self) -> u64 {
+        self.last.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Closes the connection that has been idle longest, to free a descriptor or a thread. False: none is idle.
@@ -109,18 +124,20 @@ impl Slots {
 }
 
 impl Taken {
-    fn next(&mut self) -> u64 {
-        self.last += 1;
-        self.last
-    }
-
     /// Closes the connection that has been idle longest. False: none has been idle for `least`.
     fn close_longest_idle(&mut self, least: Duration) -> bool {
-        let answered = |connection: &&Holder| connection.unanswered.load(Ordering::Acquire) == 0;
-        let idle = self.connections.iter().filter(|(_, connection)| answered(connection));
-        let idle = idle.filter_map(|(number, connection)| Some((connection.idle?, *number)));
-        let longest = idle.min().filter(|((_, since), _)| since.elapsed() >= least);
-        let Some(gone) = longest.and_then(|(_, number)| self.connections.remove(&number)) else { return false };
+        // The longest idle one so far stays locked, so that it cannot become busy before it is closed.
+        let idle = self.connections.iter().filter_map(|(number, connection)| {
+            let activity = unpoisoned(connection.activity.lock());
+            let Activity::Idle(order, since) = *activity else { return None };
+            let may_go = connection.unanswered.load(Ordering::Acquire) == 0 && since.elapsed() >= least;
+            may_go.then_some((order, *number, activity))
+        });
+        let longest = idle.min_by_key(|(order, ..)| *order).map(|(_, number, mut activity)| {
+            *activity = Activity::Closed;
+            number
+        });
+        let Some(gone) = longest.and_then(|number| self.connections.remove(&number)) else { return false };
         // The connection's thread now reads the end of the stream, and ends.
         let _ = gone.stream.shutdown(Shutdown::Both);
         true
@@ -130,19 +147,21 @@ impl Taken {
 impl Slot {
     /// From now on the connection waits for its client.
     pub fn idle(&self) {
-        let mut taken = self.slots.lock();
-        let since = taken.next();
-        if let Some(connection) = taken.connections.get_mut(&self.number) {
-            connection.idle = Some((since, Instant::now()));
-        }
+        self.set(Activity::Idle(self.slots.next(), Instant::now()));
     }
 
     /// Its client has sent something. False: the slot has been given away, and the connection is closed.
     #[must_use]
     pub fn busy(&self) -> bool {
-        let mut taken = self.slots.lock();
-        let connection = taken.connections.get_mut(&self.number);
-        connection.map(|connection| connection.idle = None).is_some()
+        self.set(Activity::Busy)
+    }
+
+    fn set(&self, next: Activity) -> bool {
+        let mut activity = unpoisoned(self.activity.lock());
+        if *activity != Activity::Closed {
+            *activity = next;
+        }
+        *activity == next
     }
 }
 

@@ -83,16 +83,19 @@ impl Answers {
     pub fn give(&self, number: u64, reply: Reply) -> bool {
         let mut state = self.lock();
         let nothing_before = state.text.is_empty();
-        state.early.insert(number, reply);
-        let mut next = state.answered + 1;
-        while let Some(mut reply) = state.early.remove(&next) {
+        if number != state.answered + 1 {
+            state.early.insert(number, reply);
+            return false;
+        }
+        let mut next = Some(reply);
+        while let Some(mut reply) = next {
             let Ok(()) = reply.each_line(|answer| {
                 answer.encode(&mut state.text);
                 state.text.push('\n');
                 Ok::<(), Infallible>(())
             });
-            state.answered = next;
-            next += 1;
+            let number = state.answered + 1;
+            (state.answered, next) = (number, state.early.remove(&(number + 1)));
         }
         nothing_before && !state.text.is_empty()
     }
