@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use raft_lab::event::order;
 
-use super::line::TapeLine;
 use super::note;
 use super::tape::Tape;
 use crate::reach::feed::{FeedItem, WatchedLine, gather, watch};
@@ -60,7 +59,7 @@ fn write(batch: Vec<FeedItem>, tape: &Tape) {
         }
     }
     order::sort(&mut lines, WatchedLine::event);
-    tape.push(lines.into_iter().map(TapeLine::from));
+    tape.push_live(lines.into_iter().map(Arc::new).collect());
     for (node, lost) in notes {
         tape.note(|at| lost.map_or_else(|| note::heard(at, node), |why| note::lost(at, node, &why)));
     }

@@ -24,7 +24,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 /// Lines that arrive within this time are sorted together: a cause and its effect are a few milliseconds apart.
 const GATHER: Duration = Duration::from_millis(30);
 /// The most items of one batch, and the longest time to gather them.
-const BATCH: usize = 10_000;
+pub const BATCH: usize = 10_000;
 const LONGEST: Duration = Duration::from_millis(300);
 
 /// What the feed says about a node.
@@ -190,14 +190,16 @@ pub fn gather<T>(news: &Receiver<T>, patience: Duration) -> Option<Vec<T>> {
         Err(RecvTimeoutError::Disconnected) => return None,
     };
     let (mut batch, began) = (vec![first], Instant::now());
-    loop {
+    batch.extend(news.try_iter().take(BATCH));
+    while batch.len() < BATCH && began.elapsed() < LONGEST {
         let known = batch.len();
         thread::sleep(GATHER);
         batch.extend(news.try_iter().take(BATCH));
-        if batch.len() == known || batch.len() >= BATCH || began.elapsed() >= LONGEST {
-            return Some(batch);
+        if batch.len() == known {
+            break;
         }
     }
+    Some(batch)
 }
 
 /// One line of a node's log.

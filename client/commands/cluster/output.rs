@@ -5,12 +5,14 @@ use std::env;
 use std::fs::File;
 use std::io::Write;
 use std::path::{self, PathBuf};
+use std::sync::Arc;
 
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
 use crate::commands::watch::LiveRows;
 use crate::reach::feed::WatchedLine;
+use crate::reach::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
@@ -28,6 +30,7 @@ enum Destination {
     /// `file` is `None` after a failed write.
     Terminal {
         rows: Box<LiveRows>,
+        throttle: Throttle,
         path: PathBuf,
         file: Option<File>,
     },
@@ -42,7 +45,7 @@ impl ClusterOutput {
             match File::create_new(&path) {
                 Ok(file) => {
                     let rows = Box::new(LiveRows::new(colors, Some(footer)));
-                    output.to = Destination::Terminal { rows, path, file: Some(file) };
+                    output.to = Destination::Terminal { rows, throttle: Throttle::default(), path, file: Some(file) };
                 }
                 Err(error) => output
                     .say(&format!("cannot create {}: {error}; showing the full log output instead", path.display())),
@@ -56,16 +59,20 @@ impl ClusterOutput {
         if let Destination::Terminal { path, .. } = &self.to { Some(path) } else { None }
     }
 
-    pub fn line(&mut self, node: NodeId, line: &WatchedLine) {
+    pub fn push(&mut self, mut lines: Vec<(NodeId, Arc<WatchedLine>)>) {
         let colors = matches!(self.to, Destination::Stdout { colors: true });
-        let name = format!("{node}  |");
-        self.lines.push_str(&if colors { palette::paint(node, &name) } else { name });
-        self.lines.push(' ');
-        line.push(&mut self.lines, colors);
-        match &mut self.to {
-            Destination::Terminal { rows, .. } if line.event().is_some() => rows.push(line),
-            Destination::Terminal { rows, .. } => rows.say(&format!("{node}: {}", line.text())),
-            Destination::Stdout { .. } => {}
+        for (node, line) in &lines {
+            let name = format!("{node}  |");
+            self.lines.push_str(&if colors { palette::paint(*node, &name) } else { name });
+            self.lines.push(' ');
+            line.push(&mut self.lines, colors);
+        }
+        let Destination::Terminal { rows, throttle, .. } = &mut self.to else { return };
+        if let count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.event()) {
+            rows.say(&throttle::skipped(count));
+        }
+        for (node, line) in lines {
+            if line.event().is_some() { rows.push(&line) } else { rows.say(&format!("{node}: {}", line.text())) }
         }
     }
 
@@ -88,7 +95,7 @@ impl ClusterOutput {
 
     pub fn flush(&mut self) -> Result<(), Failure> {
         let lines = std::mem::take(&mut self.lines);
-        let Destination::Terminal { rows, path, file } = &mut self.to else { return print(&lines) };
+        let Destination::Terminal { rows, path, file, .. } = &mut self.to else { return print(&lines) };
         if lines.is_empty() {
             return Ok(());
         }

@@ -18,6 +18,7 @@ use raft_lab::event::{Fact, order};
 use raft_lab::types::NodeId;
 
 use crate::reach::feed::{self, FeedItem, WatchedLine, gather};
+use crate::reach::throttle::{self, Throttle};
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print, report};
 use crate::terminal::screen::Screen;
@@ -39,6 +40,9 @@ On a terminal, the output starts at the last election and uses a short format:
 A pipe or file receives new events only, as full log lines:
   client watch > run.log
 
+Under heavy load, a terminal or a slow pipe skips APPEND, REPLICATED and COMMIT
+lines, and a message says how many.
+
 Options:
   --no-heartbeats   Hide heartbeats
 ",
@@ -54,6 +58,8 @@ const QUEUE: usize = 10_000;
 const MOST_PAUSES: usize = 5;
 /// How long a terminal waits at the start for the earlier lines of a node that is slow or stopped.
 const EARLIER_PATIENCE: Duration = Duration::from_millis(1500);
+/// A pipe is too slow if printing has taken this long in a row of full batches.
+const SLOW_PIPE: Duration = Duration::from_secs(3);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.no_words("watch")?;
@@ -65,9 +71,10 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let mut rows = width::is_seen().then(|| LiveRows::new(colors, None));
     let mut first = rows.as_mut().map(|rows| from_last_election(&news, options.cluster.size(), rows));
     let heartbeats = !arguments.has("--no-heartbeats");
-    let mut lost = BTreeSet::new();
+    let (mut lost, mut throttle, mut printing) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
     while let Some(mut batch) = first.take().or_else(|| gather(&news, Duration::MAX)) {
-        if !lost.is_empty() {
+        let is_behind = batch.len() >= feed::BATCH;
+        if !lost.is_empty() && !is_behind {
             batch.extend(until_quiet(&news));
         }
         let (mut lines, mut others) = (Vec::new(), Vec::new());
@@ -82,6 +89,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let seen = |node| rows.is_some() && lines.iter().any(|line| starts(line, node));
         let notes: String = others.into_iter().filter_map(|news| note(news, &mut lost, seen)).collect();
         order::sort(&mut lines, WatchedLine::event);
+        if (rows.is_some() || printing > SLOW_PIPE)
+            && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::event)
+        {
+            match &mut rows {
+                Some(rows) => rows.say(&throttle::skipped(count)),
+                None => report(format!("-- {}\n", throttle::skipped(count))),
+            }
+        }
         let mut text = String::new();
         match &mut rows {
             Some(rows) => {
@@ -94,7 +109,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             }
             None => lines.iter().for_each(|line| line.push(&mut text, colors)),
         }
+        let began = Instant::now();
         print(&text)?;
+        printing = if is_behind { printing + began.elapsed() } else { Duration::ZERO };
         report(notes);
     }
     Ok(())
@@ -132,7 +149,7 @@ fn until_quiet(news: &Receiver<FeedItem>) -> Vec<FeedItem> {
         let known = all.len();
         thread::sleep(2 * feed::RETRY);
         all.extend(news.try_iter().take(QUEUE));
-        if all.len() == known {
+        if all.len() == known || all.len() >= feed::BATCH {
             break;
         }
     }

@@ -300,6 +300,7 @@
       } else {
         words = row.kind === 'setup' ? 'the nodes start' : `${lines} lines folded`;
       }
+      if (row.skipped) words += `, ${row.skipped} skipped`;
       if (last.at - first.at >= 500) words += `, ${lasted(last.at - first.at)}`;
       const label = make('span', 'fold', words);
       const button = make('button', 'expand', 'show');

@@ -45,6 +45,7 @@
     claim: (line) => line.words,
     webLost: (line) => `${name(line.peer)} lost`,
     webHeard: (line) => `${name(line.peer)} heard`,
+    webSkipped: (line) => `${line.skipped} skipped`,
   };
 
   const short = (line) => line.call ?? (SHORT[line.kind] ? SHORT[line.kind](line) : line.text ?? line.raw);
@@ -110,6 +111,7 @@
     read: () => ['A client reads the strings. The leader answers once a majority has confirmed that it still leads, so the answer is never old.', 'thesis §6.4'],
     webLost: (line) => [`The web server lost ${name(line.peer)}: ${line.why}. What this page shows of it is old from here on.`, ''],
     webHeard: (line) => [`The web server hears ${name(line.peer)} and has its lines from here on.`, ''],
+    webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],
     order: () => ['Asked for on this page. The FAULT lines of the nodes say what they did.', ''],
   };
 

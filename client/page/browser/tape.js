@@ -218,7 +218,8 @@
     }
 
     // Makes the rows of the ladder from the line at `from` on. A row holds the lines from `a` to `b`, with their
-    // highest term `top`, their `flags` for the timeline, and how many heartbeats were `sent`.
+    // highest term `top`, their `flags` for the timeline, how many heartbeats were `sent`, and how many lines the web
+    // server has `skipped`.
     buildRows(from) {
       const { rows, lines } = this;
       while (rows.length && rows[rows.length - 1].b >= from) rows.pop();
@@ -237,12 +238,13 @@
         const flag = FLAGS[line.kind] ? FLAGS[line.kind](line) : 0;
         const top = Math.max(line.term, last ? last.top : 0);
         const sent = line.kind === 'beatSent' ? 1 : 0;
+        const skipped = line.skipped || 0;
         const short = last && line.at - lines[last.a].at < 60000 && pos - last.a < MAX_COLLAPSED;
         if (kind !== 'line' && last && last.kind === kind && short) {
-          Object.assign(last, { b: pos, top, flags: last.flags | flag, sent: last.sent + sent });
+          Object.assign(last, { b: pos, top, flags: last.flags | flag, sent: last.sent + sent, skipped: last.skipped + skipped });
         } else {
           if (kind === 'beats') this.joinBeats();
-          rows.push({ a: pos, b: pos, kind, top, flags: flag, sent });
+          rows.push({ a: pos, b: pos, kind, top, flags: flag, sent, skipped });
         }
       }
     }
