@@ -92,7 +92,7 @@ pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     let rest = tokens.rest();
     let quoted = &text[..text.len() - rest.len()];
     *text = rest;
-    (!quoted.contains(is_hidden)).then_some(string)
+    (quoted.is_ascii() || !quoted.contains(is_hidden)).then_some(string)
 }
 
 /// Takes the first of these whose name comes next.

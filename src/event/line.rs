@@ -1,7 +1,7 @@
 //! Events as lines of the log and back: `TIME NODE TERM ROLE TOPIC text`. The table `facts!` has the text of each
 //! fact. Reading is strict: it accepts only lines that the writer can write.
 
-use std::fmt;
+use std::fmt::{self, Write};
 use std::str::FromStr;
 
 use super::form::{Part, known, literal, one_of, parts, put, take};
@@ -235,14 +235,20 @@ impl Fact {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Event { at, node, term, role, fact } = self;
-        let (role, topic) = (role.column(), fact.topic());
-        write!(f, "{} {node} t{term:<TERM_DIGITS$} ", TimeOfDay(*at))?;
-        write!(f, "{role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {}", self.text())
+        write!(f, "{}{}", self.columns(), self.text())
     }
 }
 
 impl Event {
+    /// The line up to its text.
+    pub(super) fn columns(&self) -> impl fmt::Display {
+        let Event { at, node, term, role, fact } = self;
+        let (time, role, topic) = (TimeOfDay(*at), role.column(), fact.topic());
+        fmt::from_fn(move |f| {
+            write!(f, "{time} {node} t{term:<TERM_DIGITS$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} ")
+        })
+    }
+
     /// The text after the TOPIC column.
     pub fn text(&self) -> impl fmt::Display {
         let Event { node, term, role, fact, .. } = self;
@@ -263,7 +269,8 @@ impl FromStr for Event {
         let wrong = || TextError(format!("no line of a node: {}", shorten(line)));
         let event = read_event(line).ok_or_else(wrong)?;
         // One check finds every text that could be written in more than one way.
-        if event.to_string() == line { Ok(event) } else { Err(wrong()) }
+        let mut written = String::with_capacity(line.len());
+        if write!(written, "{event}").is_ok() && written == line { Ok(event) } else { Err(wrong()) }
     }
 }
 

@@ -12,10 +12,10 @@
 //!
 //! Blanks count only inside quotation marks, because a web page or a mail may squeeze the others.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
 use crate::text::checksum::crc32;
-use crate::text::{Strings, number};
+use crate::text::{Strings, number, push_number};
 
 /// No digits: `#142abc` could be line 14 or line 142. No `l`: it looks like a 1.
 const LETTERS: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
@@ -102,39 +102,51 @@ impl Mark {
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = LETTERS.len() as u32;
-        write!(f, "#{}", self.number)?;
-        (0..LENGTH).try_for_each(|place| {
-            let letter = LETTERS[(self.letters / count.pow(place) % count) as usize];
-            f.write_char(char::from(letter))
-        })
+        let letters =
+            [1, count, count.pow(2), count.pow(3)].map(|unit| LETTERS[(self.letters / unit % count) as usize]);
+        write!(f, "#{}{}", self.number, str::from_utf8(&letters).unwrap_or_default())
     }
 }
 
 /// The checksum of the number and the line. Strings count as they are, other words with one blank between them.
 fn checksum(number: u64, line: &str) -> u32 {
-    let mut sum = crc32(0, format!("{number} ").as_bytes());
-    let mut rest = line;
+    // One checksum of the whole text is faster than one for each word.
+    let mut text = String::with_capacity(line.len() + 21);
+    push_number(&mut text, number);
+    text.push(' ');
+    let (mut text, mut rest) = (text.into_bytes(), line);
     while !rest.is_empty() {
         let (words, string, after) = next_string(rest);
-        for (place, word) in words.split_whitespace().enumerate() {
-            sum = if place > 0 { crc32(sum, b" ") } else { sum };
-            sum = crc32(sum, word.as_bytes());
-        }
-        sum = crc32(sum, string.as_bytes());
+        push_words(&mut text, words.trim());
+        text.extend(string.as_bytes());
         rest = after;
     }
-    sum % SPACE
+    crc32(0, &text) % SPACE
+}
+
+/// Appends the words with one space between them. Every line of a node passes here, so the loop has no branches.
+fn push_words(out: &mut Vec<u8>, words: &str) {
+    let start = out.len();
+    match words.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {
+        true => out.extend(words.as_bytes()),
+        false => out.extend(words.replace(char::is_whitespace, " ").as_bytes()),
+    }
+    let (bytes, mut len, mut before) = (&mut out[..], start, 0);
+    for at in start..bytes.len() {
+        let byte = bytes[at];
+        bytes[len] = byte;
+        len += usize::from((byte != b' ') | (before != b' '));
+        before = byte;
+    }
+    out.truncate(len);
 }
 
 /// What is before the next string in quotation marks, the string, and what is after it.
 fn next_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
-    let mut strings = Strings::default();
-    match text.bytes().skip(start).position(|byte| !strings.step(byte)) {
-        Some(end) => {
-            let (string, after) = text[start..].split_at(end + 1);
-            (&text[..start], string, after)
-        }
+    let is_escaped = |at: usize| text[..at].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
+    match text[start + 1..].match_indices('"').map(|(at, _)| start + 1 + at).find(|at| !is_escaped(*at)) {
+        Some(end) => (&text[..start], &text[start..=end], &text[end + 1..]),
         None => (text, "", ""),
     }
 }

@@ -4,12 +4,14 @@ mod form;
 pub(crate) mod line;
 pub mod mark;
 pub mod order;
+#[doc(hidden)]
 pub mod pace;
 pub mod paint;
 mod reason;
 pub mod repeats;
 mod settings;
 mod span;
+pub(crate) mod writer;
 
 use std::time::Duration;
 

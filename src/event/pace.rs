@@ -1,4 +1,4 @@
-//! How fast the log may show entries one by one.
+//! The rate limit that versions before 0.7 applied to APPEND and COMMIT lines. It remains for users of the library.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! The colours of the log on a terminal: important lines are bright, heartbeats are dim.
 
+use std::fmt::Write;
+
 use crate::event::mark::Mark;
 use crate::event::{Event, Fact};
 use crate::types::Role;
@@ -39,12 +41,24 @@ pub fn of_fact(fact: &Fact) -> Option<&'static str> {
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
     let whole = line.trim_end_matches('\n');
     let (line, mark) = Mark::split(whole).map_or((whole, None), |(line, mark)| (line, Some(mark)));
+    push_parts(out, event, line, mark);
+}
+
+pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
     let codes = [of_role(event.role), of_fact(&event.fact).unwrap_or_default()];
     out.extend(codes);
     out.push_str(line);
-    out.push_str(if codes.concat().is_empty() { "" } else { RESET });
-    out.extend(mark.map(|mark| format!(" {DIM}{mark}{RESET}")));
+    out.push_str(if codes == ["", ""] { "" } else { RESET });
+    // Writing to a String cannot fail.
+    let _ = mark.map(|mark| write!(out, " {DIM}{mark}{RESET}"));
     out.push('\n');
+}
+
+/// Removes the colours from a node's lines. They have no other ESC: in a string it is written as an escape.
+pub(crate) fn without_colors(lines: &str) -> String {
+    let mut pieces = lines.split('\x1b');
+    let first = pieces.next();
+    first.into_iter().chain(pieces.map(|piece| piece.split_once('m').map_or(piece, |(_, text)| text))).collect()
 }
 
 #[cfg(test)]
@@ -67,6 +81,7 @@ mod tests {
             let unmarked = std::mem::take(&mut out);
             push_line(&mut out, &event, &format!("{line} #14qztk\n"));
             assert_eq!(out, format!("{} \x1b[2m#14qztk\x1b[0m\n", unmarked.trim_end()));
+            assert_eq!(without_colors(&out), format!("{line} #14qztk\n"));
         }
     }
 

@@ -26,14 +26,13 @@ struct QueueState<T> {
     waiting: usize,
     /// The reader waits for an item.
     idle: bool,
-    closed: bool,
 }
 
 impl<T> Queue<T> {
     /// A queue for `most_items` items that weigh `most_weight` together; `weigh` weighs one. If it is empty it takes
     /// any item, however heavy.
     pub fn new(most_items: usize, most_weight: usize, weigh: fn(&T) -> usize) -> Queue<T> {
-        let state = QueueState { items: VecDeque::new(), weight: 0, waiting: 0, idle: false, closed: false };
+        let state = QueueState { items: VecDeque::new(), weight: 0, waiting: 0, idle: false };
         Queue {
             state: Mutex::new(state),
             filled: Condvar::new(),
@@ -44,11 +43,11 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Adds an item; waits while the queue is full. A closed queue drops it.
+    /// Adds an item; waits while the queue is full.
     pub fn push(&self, item: T) {
         let weight = (self.weigh)(&item);
         let mut state = self.lock();
-        while self.full(&state, weight) && !state.closed {
+        while self.full(&state, weight) {
             state.waiting += 1;
             state = unpoisoned(self.emptied.wait(state));
             state.waiting -= 1;
@@ -56,11 +55,15 @@ impl<T> Queue<T> {
         self.add(state, item, weight);
     }
 
-    /// Adds an item if there is room. False: there was none, or the queue is closed.
+    /// Adds an item if there is room. False: there was none.
     pub fn try_push(&self, item: T) -> bool {
         let weight = (self.weigh)(&item);
         let state = self.lock();
-        !self.full(&state, weight) && self.add(state, item, weight)
+        let has_room = !self.full(&state, weight);
+        if has_room {
+            self.add(state, item, weight);
+        }
+        has_room
     }
 
     /// Adds an item even if the queue is full. This is for items that must not get lost, and whose number has another
@@ -71,10 +74,10 @@ impl<T> Queue<T> {
     }
 
     /// Moves all items into `out`, and lets waiting writers go on. It waits for the first item until the deadline, or
-    /// for ever. False: the deadline passed, or the queue is closed.
+    /// for ever. False: the deadline passed.
     pub fn take_all(&self, out: &mut Vec<T>, deadline: Option<Instant>) -> bool {
         let mut state = self.lock();
-        while state.items.is_empty() && !state.closed {
+        while state.items.is_empty() {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             if left.is_some_and(|left| left.is_zero()) {
                 break;
@@ -113,31 +116,20 @@ impl<T> Queue<T> {
         }
     }
 
-    /// From now on the queue takes no item; readers can still take what is there.
-    pub fn close(&self) {
-        self.lock().closed = true;
-        self.filled.notify_all();
-        self.emptied.notify_all();
-    }
-
     fn full(&self, state: &QueueState<T>, weight: usize) -> bool {
         let empty = state.items.is_empty();
         !empty && (state.items.len() >= self.most_items || state.weight.saturating_add(weight) > self.most_weight)
     }
 
-    fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) -> bool {
-        if state.closed {
-            return false;
-        }
-        let was_empty = state.items.is_empty();
+    fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
+        // Each queue has one reader, and only the first item must wake it. A notification costs a system call.
+        let must_wake = state.idle && state.items.is_empty();
         state.items.push_back(item);
         state.weight = state.weight.saturating_add(weight);
         drop(state);
-        // Each queue has one reader, and the first item has woken it already.
-        if was_empty {
+        if must_wake {
             self.filled.notify_one();
         }
-        true
     }
 
     /// No code panics while it holds the lock, and a panic ends the process anyway.
@@ -182,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_makes_the_writer_wait_and_a_closed_one_refuses() {
+    fn a_full_queue_makes_the_writer_wait() {
         let queue = Arc::new(Queue::new(1, 100, |_| 0));
         queue.push(1);
         let other = queue.clone();
@@ -193,8 +185,5 @@ mod tests {
         }
         assert_eq!(out, [1, 2]);
         assert!(writer.join().is_ok());
-        queue.close();
-        assert!(!queue.try_push(3));
-        assert!(!queue.take_all(&mut out, None), "closed and empty");
     }
 }

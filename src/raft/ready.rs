@@ -180,6 +180,11 @@ impl Ready {
     pub fn begin(self) -> (Vec<(NodeId, Message)>, Unsynced) {
         (self.overtaking, self.unsynced)
     }
+
+    /// What the step logs.
+    pub(crate) fn events(&mut self) -> &mut Vec<Event> {
+        &mut self.unsynced.rest.events
+    }
 }
 
 impl Unsynced {

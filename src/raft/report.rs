@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::ready::Ready;
 use super::state::{Raft, State};
 use crate::event::{Event, Fact, Source, Span};
 use crate::types::Index;
@@ -54,14 +55,33 @@ impl Raft {
         self.logged_commit = through;
     }
 
-    /// Logs one line for each entry, or at high speed one line for all (see `event/pace.rs`).
+    /// Logs one line for each entry.
     pub(super) fn report_entries(&mut self, first: Index, last: Index, fact: impl Fn(Span) -> Fact) {
-        let count = last + 1 - first;
-        let step = if self.pace.one_by_one(self.now, count) { 1 } else { count };
-        for index in (first..=last).step_by(step as usize) {
-            let span = self.span(index, index + step - 1);
-            self.report(fact(span));
+        for index in first..=last {
+            self.report(fact(self.span(index, index)));
         }
+    }
+
+    /// Merges the APPEND lines of consecutive entries in a finished step into one line, and so the COMMIT lines. A node
+    /// does this only while its standard output cannot keep up.
+    pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
+        ready.events().dedup_by(|next, event| {
+            let is_alike = (event.term, event.role) == (next.term, next.role);
+            let (range, next) = match (&mut event.fact, &next.fact) {
+                (Fact::Commit { span }, Fact::Commit { span: next }) => (span, next),
+                (Fact::Append { span, source }, Fact::Append { span: next, source: same }) if source == same => {
+                    (span, next)
+                }
+                _ => return false,
+            };
+            // A range needs the log's checksum, and the same step may have removed the entry again.
+            let last = next.last;
+            let merges = is_alike && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
+            if merges {
+                (range.last, range.closing, range.sum) = (last, next.closing.clone(), Some(self.log.sum(last.index)));
+            }
+            merges
+        });
     }
 
     /// What a line shows of these entries, which must be in the log.

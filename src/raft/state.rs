@@ -8,7 +8,6 @@ use super::log::Log;
 use super::progress::Progress;
 use super::ready::{ElectionTimer, Gathered, HeartbeatTimer, Ready, Refusal};
 use super::rules::Rules;
-use crate::event::pace::Pace;
 use crate::event::repeats::Complaints;
 use crate::event::{Fact, PeerState, Reason, StartSettings};
 use crate::policy::Window;
@@ -157,7 +156,6 @@ pub struct Raft {
     /// The last known state of the connection to each peer. A peer that is not in the map may be reachable, so a leader
     /// sends to it.
     pub(super) links: BTreeMap<NodeId, PeerState>,
-    pub(super) pace: Pace,
     pub(super) window: Window,
     /// What this step has gathered so far.
     pub(super) ready: Gathered,
@@ -206,7 +204,6 @@ impl Raft {
             trust: Trust::new(own, persistent.identity, config.rules),
             complaints: Complaints::default(),
             links: BTreeMap::new(),
-            pace: Pace::new(now),
             window: Window::default(),
             ready: Gathered::default(),
             config,

@@ -30,6 +30,8 @@ pub struct Replica {
     slow_sync: SlowSyncWarning,
     /// The disk has the note that everything through here is committed.
     noted: Index,
+    /// Standard output is behind, so consecutive entries share a line.
+    uses_ranges: bool,
 }
 
 /// Measures the load for `status`, about once per second.
@@ -68,7 +70,19 @@ impl Replica {
         let meter = Meter { since: stepped_at, entries: 0, queue: 0, before: (0, 0) };
         let noted = raft.commit_to_save().map_or(0, |last| last.index);
         let slow_sync = SlowSyncWarning::default();
-        Replica { node, raft, wal, store, stepped_at, heard_at: None, on_disk, meter, slow_sync, noted }
+        Replica {
+            node,
+            raft,
+            wal,
+            store,
+            stepped_at,
+            heard_at: None,
+            on_disk,
+            meter,
+            slow_sync,
+            noted,
+            uses_ranges: false,
+        }
     }
 
     pub fn turn(&mut self, items: usize) {
@@ -77,11 +91,27 @@ impl Replica {
 
     pub fn step(&mut self, inputs: Vec<Input>) -> Ready {
         self.stepped_at = self.node.clock.now();
-        let ready = self.raft.step(self.stepped_at, inputs);
+        let mut ready = self.raft.step(self.stepped_at, inputs);
+        self.use_ranges_if_needed(&mut ready);
         if let Some(heard) = self.raft.heard() {
             self.heard_at = Some(self.stepped_at.saturating_sub(heard));
         }
         ready
+    }
+
+    /// While standard output is behind, consecutive entries share a line. A line says when that begins and ends.
+    fn use_ranges_if_needed(&mut self, ready: &mut Ready) {
+        let needs_ranges = self.node.log.needs_ranges(self.uses_ranges, ready.events().len());
+        if std::mem::replace(&mut self.uses_ranges, needs_ranges) != needs_ranges {
+            let text = match needs_ranges {
+                true => "standard output is read too slowly: consecutive entries share a line until it has caught up",
+                false => "standard output has caught up: each entry has its own line again",
+            };
+            self.report_before_step(Fact::Disk { text: text.to_string() });
+        }
+        if needs_ranges {
+            self.raft.merge_into_ranges(ready);
+        }
     }
 
     /// Runs `write`, which waits for the disk. If that takes long, clients get `status` as the node's status.

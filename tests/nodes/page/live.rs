@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use super::*;
+use crate::every_entry::flood;
 
 const ESCAPE: &str = "\u{e00c}";
 
@@ -204,4 +205,24 @@ fn an_idle_page_changes_only_the_timers_of_its_nodes() {
     })";
     assert_eq!(browser.run(changed), "");
     assert!(!include_str!("../../../client/page/browser/page.css").contains(":has("));
+}
+
+#[test]
+#[ignore = "long"]
+fn under_load_the_page_skips_lines_says_so_and_accuses_nobody() {
+    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    flood(&lab, 0..10_000);
+    // An election among the skipped lines.
+    let old = lab.wait_for_leader();
+    lab.kill(old);
+    lab.start_node(old);
+    lab.elect();
+    flood(&lab, 10_000..20_000);
+    lab.append("the end");
+    browser.wait(&committed("the end", 3));
+    browser.wait("Page.run.tape.rows.some(row => row.skipped > 0)");
+    assert_eq!(browser.value("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
+    let end = browser.value("Page.clock(Page.run.tape.head.at)");
+    let through = "document.getElementById('verdict').textContent.split('all properties hold through ')[1]";
+    browser.wait(&format!("{through} >= '{end}'"));
 }

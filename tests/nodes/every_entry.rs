@@ -1,0 +1,214 @@
+//! Every entry has its own APPEND and COMMIT line on every node, at any rate, and those who read the lines keep up.
+
+use std::fs;
+use std::io::{self, BufRead, BufReader, Read};
+use std::ops::Range;
+use std::process::{Child, Stdio};
+use std::sync::mpsc::sync_channel;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use raft_lab::event::mark::Mark;
+use raft_lab::event::{EntryText, Event, Fact};
+use raft_lab::verify::logs::{LogReader, Verdict, judge};
+
+use crate::common::installed::there_is;
+use crate::common::terminal::Terminal;
+use crate::common::web::Web;
+use crate::common::{Connection, Lab, PATIENCE, PATIENT, played};
+
+const NO_SNAPSHOTS: [(&str, &str); 3] = [("SNAPSHOT_LOG_BYTES", "1073741824"), PATIENT[0], PATIENT[1]];
+
+/// Appends `item0`, `item1`, … as fast as the leader takes them.
+pub fn flood(lab: &Lab, numbers: Range<usize>) {
+    let mut connection = lab.open(lab.wait_for_leader());
+    for batch in numbers.collect::<Vec<_>>().chunks(500) {
+        let lines: Vec<_> = batch.iter().map(|number| format!("append \"item{number}\"")).collect();
+        connection.send(&lines.join("\n")).unwrap();
+        for _ in batch {
+            let answer = connection.line().unwrap();
+            assert!(answer.starts_with("ok "), "{answer}");
+        }
+    }
+}
+
+/// The lines of a pipe, which is read only as fast as the caller takes them. They end when the test's time is over.
+fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
+    let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * PATIENCE);
+    thread::spawn(move || BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
+}
+
+/// `client watch`, with its output in pipes. It ends with this value.
+struct Watch(Child);
+
+impl Watch {
+    fn start(lab: &Lab) -> (Watch, impl Iterator<Item = String> + Send + use<>) {
+        let mut command = played::command(&[&lab.peers()], &["watch"]);
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let lines = lines_of(child.stdout.take().unwrap());
+        (Watch(child), lines)
+    }
+
+    /// Ends it, and returns how many lines it says that it has skipped.
+    fn skipped(mut self) -> usize {
+        let messages = lines_of(self.0.stderr.take().unwrap());
+        drop(self);
+        messages.filter_map(|line| line.strip_prefix("-- skipped ")?.split(' ').next()?.parse::<usize>().ok()).sum()
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The numbers of the strings that have an APPEND line of their own, and of those with a COMMIT line of their own.
+fn logged_alone(events: &[Event]) -> [Vec<usize>; 2] {
+    ["APPEND", "COMMIT"].map(|topic| {
+        let number = |event: &Event| match &event.fact {
+            Fact::Append { span, .. } | Fact::Commit { span } if span.count() == 1 => match &span.closing {
+                EntryText::Text(text) => text.strip_prefix("item")?.parse().ok(),
+                _ => None,
+            },
+            _ => None,
+        };
+        events.iter().filter(|event| event.fact.topic() == topic).filter_map(number).collect()
+    })
+}
+
+#[test]
+fn every_entry_has_its_two_lines_on_every_node_and_also_on_one_that_catches_up() {
+    const STRINGS: usize = 2000;
+    let mut lab = Lab::start_with(3, &NO_SNAPSHOTS);
+    let late = lab.others(lab.wait_for_leader())[0];
+    lab.kill(late);
+    flood(&lab, 0..STRINGS);
+    lab.start_node(late);
+    let all: Vec<usize> = (0..STRINGS).collect();
+    for node in 1..=3 {
+        lab.wait_for_lines(node, &format!("\"item{}\"", STRINGS - 1), 2);
+        assert!(logged_alone(&lab.events(node)) == [all.clone(), all.clone()], "node_{node}");
+    }
+    lab.judge();
+}
+
+/// No heartbeat comes in this test, so only the leader's message after the burst can carry the commit index.
+#[test]
+fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
+    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
+    let leader = lab.wait_for_leader();
+    let mut connection = lab.open(leader);
+    for burst in 0..10 {
+        // One string at a time, or all at once.
+        let (rounds, at_once) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
+        let mut answer = String::new();
+        for _ in 0..rounds {
+            connection.send(&vec!["append \"x\""; at_once].join("\n")).unwrap();
+            (0..at_once).for_each(|_| answer = connection.line().unwrap());
+        }
+        let last = answer.strip_prefix("ok ").expect(&answer);
+        for follower in lab.others(leader) {
+            lab.wait_until("the follower has committed the last entry", || {
+                let saved = fs::read_to_string(lab.data_dir(follower).join("committed")).ok()?;
+                let read = lab.log(follower)?.pop()?;
+                [saved, read].iter().all(|text| text.starts_with(&format!("{last} "))).then_some(())
+            });
+        }
+    }
+}
+
+/// Without ranges, these strings would make clients wait: they have more lines than `LINES_FOR_BUSY`.
+#[test]
+#[ignore = "long"]
+fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> {
+    const STRINGS: usize = 100_000;
+    let mut lab = Lab::prepare(1, &NO_SNAPSHOTS);
+    let (reader, writer) = io::pipe()?;
+    let mut command = lab.command(1);
+    command.stdout(writer);
+    lab.start_as(1, command);
+    lab.elect();
+    flood(&lab, 0..STRINGS);
+
+    let (mut lines, mut text) = (lines_of(reader), String::new());
+    let mut read_through = |part: &str| {
+        let found = lines.by_ref().inspect(|line| text.extend([line, "\n"])).any(|line| line.contains(part));
+        assert!(found, "no line has {part}");
+    };
+    read_through(&format!("\"item{}\" sum=", STRINGS - 1));
+    read_through("DISK       standard output has caught up");
+    flood(&lab, STRINGS..STRINGS + 500);
+    let last = format!("\"item{}\"", STRINGS + 499);
+    (0..2).for_each(|_| read_through(&last));
+
+    let events: Vec<Event> = text.lines().map(|line| Mark::strip(line).parse().unwrap()).collect();
+    let parts: Vec<_> = events.split(|event| event.text().to_string().starts_with("standard output")).collect();
+    let [before, behind, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
+    let [appended, committed] = logged_alone(before);
+    assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
+    assert!(behind.len() * 10 < STRINGS - appended.len(), "{} lines", behind.len());
+    assert!(logged_alone(after).iter().all(|alone| alone.iter().copied().eq(STRINGS..STRINGS + 500)));
+    let mut logs = LogReader::new();
+    logs.read("the pipe", text.as_bytes()).unwrap();
+    let logs = logs.finish();
+    let verdicts = judge(&logs).verdicts;
+    assert!(logs.holes.is_empty() && !verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_))));
+    Ok(())
+}
+
+/// The nodes print colours, as under Compose, and none of them may reach a watcher.
+#[test]
+#[ignore = "long"]
+fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> io::Result<()> {
+    const STRINGS: usize = 10_000;
+    if !there_is("python3") {
+        return Ok(());
+    }
+    let lab = Lab::start_with(3, &[("COLOR", "always"), PATIENT[0], PATIENT[1]]);
+    let web = Web::start(&lab, &[]);
+    let mut stream = Connection::open(web.address(1))?;
+    stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+    let terminal = Terminal::start(&["--cluster", &lab.peers(), "watch"]);
+    let ((fast, mut fast_lines), (slow, mut slow_lines)) = (Watch::start(&lab), Watch::start(&lab));
+    // Each reader is connected to all nodes before the load begins.
+    for node in (1..=3).map(|node| format!(" node_{node} ")) {
+        assert!(fast_lines.any(|line| line.contains(&node)) && slow_lines.any(|line| line.contains(&node)));
+        while !stream.line()?.contains(&node) {}
+    }
+    terminal.wait_for(0, &["HEARTBEAT"]);
+
+    // It takes at most 4,000 lines per second.
+    let slow_lines = slow_lines.enumerate().map(|(number, line)| {
+        thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
+        line
+    });
+    let readers = [
+        thread::spawn(|| count_items(std::iter::from_fn(move || stream.line().ok()))),
+        thread::spawn(|| count_items(fast_lines)),
+        thread::spawn(|| count_items(slow_lines)),
+    ];
+    flood(&lab, 0..STRINGS);
+    lab.append("the end");
+    let [streamed, of_fast, of_slow] = readers.map(|reader| reader.join().unwrap());
+    assert_eq!((streamed, of_fast, fast.skipped()), (6 * STRINGS, 6 * STRINGS, 0));
+    let skipped = slow.skipped();
+    assert!(skipped > 0 && of_slow + skipped >= 6 * STRINGS, "{of_slow} lines, {skipped} skipped");
+    let skipped = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);
+    terminal.wait_for(skipped, &["L t", " COMMIT ", "\"the end\""]);
+    Ok(())
+}
+
+/// How many lines have a string of [`flood`], until all three nodes have appended and committed "the end".
+fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
+    let (mut items, mut ends) = (0, 0);
+    while ends < 6 {
+        let line = lines.next().expect("the last string has six lines");
+        assert!(!line.contains('\x1b') && !line.contains("\\u{1b}"), "{line}");
+        items += usize::from(line.contains("\"item"));
+        ends += usize::from(line.contains("\"the end\""));
+    }
+    items
+}
