@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// In a burst of appends, a new commit index waits at most this long for the next entry (`raft/commit_delay.rs`).
+pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(5);
+/// More appends than this, each within [`COMMIT_DELAY`] of the last, are a burst. A person or a story makes fewer.
 pub(crate) const BURST_APPENDS: u32 = 16;
 
 #[derive(Clone, Debug)]

@@ -5,6 +5,6 @@ mod burst;
 mod flow;
 mod seal;
 
-pub(crate) use burst::Burst;
+pub(crate) use burst::{BURST_APPENDS, Burst, COMMIT_DELAY};
 pub use flow::{Flow, Window};
 pub use seal::{LogFiles, frees_enough};

@@ -26,10 +26,12 @@ use crate::policy::{Flow, Window};
 use crate::types::message::Body;
 use crate::types::{EntryId, Index, SnapshotMeta};
 
-/// Why a leader may have to send an AppendEntries that has neither entries nor a new commit index.
+/// Why a leader may have to send an AppendEntries without entries.
 #[derive(Clone, Copy, Debug)]
 pub struct Urgency {
     pub heartbeat: bool,
+    /// A new commit index must not wait for the next entry.
+    pub sends_commit: bool,
     /// A new round begins.
     pub asks: bool,
     pub round: u64,
@@ -238,7 +240,7 @@ impl Progress {
     /// The next AppendEntries for the follower, if one is due: the entries that fit the window, a new commit index, or
     /// what is urgent.
     pub fn next_append(&mut self, log: &Log, commit: Index, urgency: Urgency, window: Window) -> Option<Body> {
-        let Urgency { heartbeat, asks, round } = urgency;
+        let Urgency { heartbeat, sends_commit, asks, round } = urgency;
         let is_urgent = heartbeat || asks;
         let message = |prev, commit, entries, sum| Body::AppendEntries {
             prev,
@@ -261,7 +263,7 @@ impl Progress {
         // A new commit index also waits for room in the window. Otherwise a follower that takes nothing would get one
         // more message per commit, without limit. The leader sends a commit index no higher than the entries it has
         // sent.
-        let commit_news = commit.min(self.next_index - 1) > self.commit_sent;
+        let commit_news = sends_commit && commit.min(self.next_index - 1) > self.commit_sent;
         let news = open && (is_probe || commit_news || !entries.is_empty());
         if !news && !is_urgent {
             return None;
@@ -302,7 +304,7 @@ mod tests {
         }
         let log = Log::recover(&mut written);
         let mut progress = Progress::new(0, Duration::ZERO);
-        let urgency = Urgency { heartbeat: true, asks: false, round: 0 };
+        let urgency = Urgency { heartbeat: true, sends_commit: true, asks: false, round: 0 };
         for _ in 0..40 {
             progress.heartbeat();
             let Some(Body::AppendEntries { prev, entries, .. }) =

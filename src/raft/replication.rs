@@ -273,6 +273,7 @@ impl Raft {
     /// what the log has dropped (§7).
     pub(super) fn replicate(&mut self) {
         let (term, commit_index) = (self.current_term(), self.commit_index());
+        let sends_commit = self.commit_delayed_until().is_none();
         let State::Leader(leader) = &mut self.state else { return };
         let heartbeat = std::mem::take(&mut leader.owes_heartbeat);
         let asks = std::mem::take(&mut leader.asks);
@@ -286,7 +287,7 @@ impl Raft {
                 progress.heartbeat();
                 sent_to.push(*peer);
             }
-            let now = Urgency { heartbeat, asks, round: leader.round };
+            let now = Urgency { heartbeat, sends_commit, asks, round: leader.round };
             if let Some(body) = progress.next_append(&self.log, commit_index, now, self.window) {
                 self.ready.overtaking.push((*peer, Message { term, body }));
             }

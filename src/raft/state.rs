@@ -10,7 +10,7 @@ use super::ready::{ElectionTimer, Gathered, HeartbeatTimer, Ready, Refusal};
 use super::rules::Rules;
 use crate::event::repeats::Complaints;
 use crate::event::{Fact, PeerState, Reason, StartSettings};
-use crate::policy::Window;
+use crate::policy::{BURST_APPENDS, Burst, COMMIT_DELAY, Window};
 use crate::trust::Trust;
 use crate::types::message::{Body, Message};
 use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term};
@@ -156,6 +156,8 @@ pub struct Raft {
     /// The last known state of the connection to each peer. A peer that is not in the map may be reachable, so a leader
     /// sends to it.
     pub(super) links: BTreeMap<NodeId, PeerState>,
+    /// How quickly clients append (`commit_delay.rs`).
+    pub(super) appends: Burst,
     pub(super) window: Window,
     /// What this step has gathered so far.
     pub(super) ready: Gathered,
@@ -204,6 +206,7 @@ impl Raft {
             trust: Trust::new(own, persistent.identity, config.rules),
             complaints: Complaints::default(),
             links: BTreeMap::new(),
+            appends: Burst::new(BURST_APPENDS, COMMIT_DELAY),
             window: Window::default(),
             ready: Gathered::default(),
             config,

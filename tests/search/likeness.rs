@@ -19,7 +19,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
         "Raft",
         "current_term voted_for log commit_index links state trust",
         "config now leader_commit released logged_commit snapshot incoming broken saved_commit contradiction \
-         last_contact election_deadline complaints window ready",
+         last_contact election_deadline complaints appends window ready",
     ),
     // What waits is for clients alone.
     ("Leader", "progress round", "waiting waiting_bytes appended_from owes_heartbeat asks reads"),

@@ -10,6 +10,7 @@ use crate::node::answers::reply::Reply;
 use crate::node::answers::{Answers, write_all};
 use crate::node::event_log::client_lines::ClientLines;
 use crate::node::inbox::ReplyTo;
+use crate::node::limits::MANY_CLIENTS;
 use crate::requests::local_reads::LocalReads;
 use crate::requests::{Response, questions};
 use crate::text::random::Random;
@@ -18,6 +19,8 @@ use crate::wire::client::{Answer, Request};
 pub struct Clients {
     /// The connections whose answers this turn must write.
     to_write: Vec<Arc<Answers>>,
+    /// The last answers to writes went to more than [`MANY_CLIENTS`].
+    pub are_many: bool,
     lines: ClientLines,
     pub local_reads: LocalReads,
     random: Random,
@@ -27,6 +30,7 @@ impl Clients {
     pub fn new(now: Duration) -> Clients {
         Clients {
             to_write: Vec::new(),
+            are_many: false,
             lines: ClientLines::new(now),
             local_reads: LocalReads::default(),
             random: Random::from_os(),
@@ -69,8 +73,11 @@ impl Clients {
 
     /// Writes the answers that came since the last time.
     pub fn write_answers(&mut self) {
-        write_all(&self.to_write);
-        self.to_write.clear();
+        if !self.to_write.is_empty() {
+            self.are_many = self.to_write.len() > MANY_CLIENTS;
+            write_all(&self.to_write);
+            self.to_write.clear();
+        }
     }
 
     /// Logs a CLIENT line. Lines `about` the same thing are counted instead, and so are those that come too fast.

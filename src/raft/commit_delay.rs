@@ -1,0 +1,87 @@
+//! Under load, the next entry carries the commit index. The Raft paper leaves open when a leader sends it.
+//!
+//! Usually a leader sends a new commit index at once, so that all nodes log COMMIT together. But with one busy client,
+//! half of all messages would carry nothing else. So while appends follow each other quickly, the commit index waits
+//! for the next AppendEntries. If none is due within `policy::COMMIT_DELAY`, it is sent alone.
+
+use std::time::Duration;
+
+use super::state::Raft;
+
+impl Raft {
+    /// Counts an append that a client has sent. A caller that does this must step at [`Raft::commit_delayed_until`].
+    pub(crate) fn count_append(&mut self, now: Duration) {
+        self.appends.add(now);
+    }
+
+    /// Until when a new commit index waits for an entry. `None`: it does not wait.
+    pub(crate) fn commit_delayed_until(&self) -> Option<Duration> {
+        self.appends.end(self.now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy::{BURST_APPENDS as APPENDS, COMMIT_DELAY as DELAY};
+    use crate::raft::Config;
+    use crate::raft::ready::{Effect, Input};
+    use crate::raft::rules::Paper;
+    use crate::types::{Command, DiskId, NodeId, Persistent};
+
+    /// Gives the input to the first node, and delivers all messages that follow. Returns their number.
+    fn settle(nodes: &mut [Raft], now: Duration, input: Input) -> usize {
+        let (mut inputs, mut messages) = (vec![(0, input)], 0);
+        while !inputs.is_empty() {
+            let (at, input) = inputs.remove(0);
+            let (mut sent, unsynced) = nodes[at].step(now, vec![input]).begin();
+            for effect in unsynced.synced() {
+                match effect {
+                    Effect::Send(to, message) => sent.push((to, message)),
+                    Effect::Step(input) => inputs.push((at, input)),
+                    _ => {}
+                }
+            }
+            messages += sent.len();
+            let from = nodes[at].hello();
+            inputs.extend(sent.into_iter().map(|(to, message)| (to.0 as usize - 1, Input::Message { from, message })));
+        }
+        messages
+    }
+
+    #[test]
+    fn in_a_burst_an_entry_takes_four_messages_and_otherwise_eight() {
+        let second = Duration::from_secs(1);
+        let mut nodes = [1, 2, 3].map(|id| {
+            let config = Config {
+                id: NodeId(id),
+                size: 3,
+                disk: DiskId(id),
+                new_disk: true,
+                pre_vote: false,
+                election_timeout: (6 * second, 10 * second),
+                heartbeat_interval: 2 * second,
+                settings: String::new().into(),
+                rules: &Paper,
+            };
+            Raft::new(config, Persistent::default(), None, Duration::ZERO).0
+        });
+        let mut now = second;
+        settle(&mut nodes, now, Input::ElectionTimeout);
+        let mut append = |nodes: &mut [Raft], pause| {
+            now += pause;
+            nodes[0].count_append(now);
+            settle(nodes, now, Input::Propose { token: 0, command: Command::Noop })
+        };
+        assert!((0..2 * APPENDS).all(|_| append(&mut nodes, DELAY) == 8));
+        assert!((1..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 8));
+        assert!((0..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 4));
+
+        let last = nodes[0].log().last().index;
+        assert_eq!(nodes.each_ref().map(Raft::commit_index), [last, last - 1, last - 1]);
+        assert_eq!(nodes[0].commit_delayed_until(), Some(now + DELAY));
+        assert_eq!(settle(&mut nodes, now + DELAY, Input::GoOn), 4);
+        assert_eq!(nodes.each_ref().map(Raft::commit_index), [last; 3]);
+        assert_eq!(nodes[0].commit_delayed_until(), None);
+    }
+}
