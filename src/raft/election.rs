@@ -15,6 +15,8 @@ impl Raft {
         if let State::Leader(_) = self.state {
             return self.check_quorum();
         }
+        // COMMIT lines that wait for a later step must not appear under the next leadership.
+        self.report_committed(self.commit_index());
         if self.missing_entry().is_some() {
             return self.announce_last_entry();
         }

@@ -248,10 +248,8 @@ impl Raft {
     /// millions: so that no step takes long, the rest waits for the next one.
     pub(super) fn release_committed(&mut self) {
         let commit_index = self.commit_index();
-        if self.logged_commit < commit_index {
-            self.report_committed(commit_index);
-        }
         let (first, last) = (self.released + 1, commit_index.min(self.released + self.window.applied));
+        self.report_committed(last);
         if first > last {
             return;
         }

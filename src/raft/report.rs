@@ -42,17 +42,17 @@ impl Raft {
         }
     }
 
-    /// Logs that the entries up to `through` are committed. Those that were in the log when the node started share one
-    /// line, because the node has logged them before.
+    /// Logs that the entries up to `through` are committed, unless it has done so. Committed entries that were in the
+    /// log when the node started share one line, because the node has logged them before.
     pub(super) fn report_committed(&mut self, through: Index) {
         let first = self.logged_commit + 1;
-        let shown = self.log.recovered().min(through);
+        let shown = self.log.recovered().min(self.commit_index());
         if first <= shown {
             let span = self.span(first, shown);
             self.report(Fact::Commit { span });
         }
         self.report_entries(first.max(shown + 1), through, |span| Fact::Commit { span });
-        self.logged_commit = through;
+        self.logged_commit = self.logged_commit.max(shown).max(through);
     }
 
     /// Logs one line for each entry.

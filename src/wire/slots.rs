@@ -17,8 +17,8 @@ const FRESH: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Slots {
     most: usize,
-    /// The last number given to a caller or to the beginning of an idle time. The smallest number is the oldest.
-    last: AtomicU64,
+    /// The next number for a caller or for the beginning of an idle time. The smallest number is the oldest.
+    next: AtomicU64,
     taken: Mutex<Taken>,
     given_back: Condvar,
 }
@@ -61,7 +61,7 @@ pub struct Slot {
 impl Slots {
     pub fn new(most: usize) -> Arc<Slots> {
         let taken = Taken { connections: BTreeMap::new(), got_at: Instant::now() };
-        Arc::new(Slots { most, last: AtomicU64::new(0), taken: Mutex::new(taken), given_back: Condvar::new() })
+        Arc::new(Slots { most, next: AtomicU64::new(0), taken: Mutex::new(taken), given_back: Condvar::new() })
     }
 
     /// A slot for this connection, which is idle until [`Slot::busy`] is called. `None`: all are taken, and no
@@ -102,7 +102,7 @@ impl Slots {
     }
 
     fn next(&self) -> u64 {
-        self.last.fetch_add(1, Ordering::Relaxed)
+        self.next.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Closes the connection that has been idle longest, to free a descriptor or a thread. False: none is idle.

@@ -22,7 +22,8 @@ pub struct LineBuffer {
 
 impl LineBuffer {
     pub fn new() -> LineBuffer {
-        LineBuffer { text: VecDeque::new(), start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader: STDOUT }
+        let text = VecDeque::with_capacity(2 * PAST_BYTES);
+        LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader: STDOUT }
     }
 
     /// Adds a line with its newline.

@@ -19,7 +19,7 @@ use crate::wire::client::{Answer, Request};
 pub struct Clients {
     /// The connections whose answers this turn must write.
     to_write: Vec<Arc<Answers>>,
-    /// The last answers to writes went to more than [`MANY_CLIENTS`].
+    /// The last step that answered writes did so on more than [`MANY_CLIENTS`] connections.
     pub are_many: bool,
     lines: ClientLines,
     pub local_reads: LocalReads,
