@@ -3,14 +3,18 @@
 //! Only lines about entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always shown.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use raft_lab::event::{Event, Fact};
 use raft_lab::types::NodeId;
 
+use crate::terminal::output::{Failure, print};
+
 /// So many lines about entries are shown per second, and so many after a quiet time: a token bucket.
 const LINES_PER_SECOND: f64 = 1000.0;
 const LINES_AT_ONCE: f64 = 10_000.0;
+/// If printing one batch takes this long, the reader has no room for a burst.
+const SLOW_PRINT: Duration = Duration::from_secs(1);
 
 pub struct Throttle {
     tokens: f64,
@@ -40,6 +44,18 @@ impl Throttle {
         });
         lines.reverse();
         count - lines.len()
+    }
+
+    /// Prints the text, and returns how long that took. A slow reader must get less, so that time earns no tokens.
+    pub fn print(&mut self, text: &str) -> Result<Duration, Failure> {
+        let began = Instant::now();
+        print(text)?;
+        let took = began.elapsed();
+        self.filled_at += took;
+        if took > SLOW_PRINT {
+            self.tokens = 0.0;
+        }
+        Ok(took)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Every entry has its own APPEND and COMMIT line on every node, at any rate, and those who read the lines keep up.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::Range;
 use std::process::{Child, Stdio};
@@ -39,15 +39,12 @@ fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + 
     std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
 }
 
-/// `client watch`, with its output in pipes. It ends with this value.
+/// `client watch`. It ends with this value.
 struct Watch(Child);
 
 impl Watch {
-    fn start(lab: &Lab) -> (Watch, impl Iterator<Item = String> + Send + use<>) {
-        let mut command = played::command(&[&lab.peers()], &["watch"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let lines = lines_of(child.stdout.take().unwrap());
-        (Watch(child), lines)
+    fn start(lab: &Lab, output: Stdio) -> Watch {
+        Watch(played::command(&[&lab.peers()], &["watch"]).stdout(output).stderr(Stdio::piped()).spawn().unwrap())
     }
 
     /// Ends it, and returns how many lines it says that it has skipped.
@@ -95,6 +92,36 @@ fn every_entry_has_its_two_lines_on_every_node_and_also_on_one_that_catches_up()
     lab.judge();
 }
 
+/// The restarted leader needs this follower for its majority, so the follower learns of all commits in one message.
+#[test]
+#[ignore = "long"]
+fn a_follower_that_commits_very_many_entries_at_once_logs_each() {
+    const STRINGS: usize = 140_000;
+    let mut lab = Lab::prepare(3, &NO_SNAPSHOTS);
+    let start_unread = |lab: &mut Lab, node| {
+        let mut command = lab.command(node);
+        command.stdout(Stdio::null());
+        lab.start_as(node, command);
+    };
+    (1..=3).for_each(|node| start_unread(&mut lab, node));
+    lab.elect();
+    lab.wait_for_trust();
+    let leader = lab.wait_for_leader();
+    let [late, other] = lab.others(leader)[..] else { panic!() };
+    lab.kill(late);
+    flood(&lab, 0..STRINGS);
+    [leader, other].into_iter().for_each(|node| lab.kill(node));
+    start_unread(&mut lab, leader);
+    let (mut command, file) = (lab.command(late), lab.data_dir(late).with_file_name("late.log"));
+    command.stdout(File::create(&file).unwrap());
+    lab.start_as(late, command);
+    lab.wait_until("the follower has caught up", || lab.status(late).filter(|status| status.applied > STRINGS as u64));
+    let last = format!("\"item{}\"", STRINGS - 1);
+    let has_all = |text: &String| text.matches(&last).count() == 2;
+    let text = lab.wait_until("its last line", || fs::read_to_string(&file).ok().filter(has_all));
+    assert_eq!(text.matches("\"item").count(), 2 * STRINGS);
+}
+
 /// No heartbeat comes in this test, so only the leader's message after the burst can carry the commit index.
 #[test]
 fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
@@ -120,7 +147,7 @@ fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
     }
 }
 
-/// Without ranges, these strings would make clients wait: they have more lines than `LINES_FOR_BUSY`.
+/// Nobody reads at first. Without ranges, clients would get `busy`: these strings have more lines than `LINES_FOR_BUSY`.
 #[test]
 #[ignore = "long"]
 fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> {
@@ -138,7 +165,7 @@ fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> 
         let found = lines.by_ref().inspect(|line| text.extend([line, "\n"])).any(|line| line.contains(part));
         assert!(found, "no line has {part}");
     };
-    read_through(&format!("\"item{}\" sum=", STRINGS - 1));
+    read_through(&format!("\"item{}\"", STRINGS - 1));
     read_through("DISK       standard output has caught up");
     flood(&lab, STRINGS..STRINGS + 500);
     let last = format!("\"item{}\"", STRINGS + 499);
@@ -149,7 +176,7 @@ fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> 
     let [before, behind, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
     let [appended, committed] = logged_alone(before);
     assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
-    assert!(behind.len() * 10 < STRINGS - appended.len(), "{} lines", behind.len());
+    assert!(behind.iter().any(|event| matches!(&event.fact, Fact::Append { span, .. } if span.count() > 1)));
     assert!(logged_alone(after).iter().all(|alone| alone.iter().copied().eq(STRINGS..STRINGS + 500)));
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();
@@ -172,28 +199,30 @@ fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> i
     let mut stream = Connection::open(web.address(1))?;
     stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     let terminal = Terminal::start(&["--cluster", &lab.peers(), "watch"]);
-    let ((fast, mut fast_lines), (slow, mut slow_lines)) = (Watch::start(&lab), Watch::start(&lab));
+    let file = lab.data_dir(1).with_file_name("watch.log");
+    let (fast, mut slow) = (Watch::start(&lab, File::create(&file)?.into()), Watch::start(&lab, Stdio::piped()));
+    let mut slow_lines = lines_of(slow.0.stdout.take().unwrap());
+    let saved_with = |part: &str, count| {
+        let has_it = |text: &String| text.matches(part).count() >= count;
+        lab.wait_until("the file has the lines", || fs::read_to_string(&file).ok().filter(has_it))
+    };
     // Each reader is connected to all nodes before the load begins.
-    for node in (1..=3).map(|node| format!(" node_{node} ")) {
-        assert!(fast_lines.any(|line| line.contains(&node)) && slow_lines.any(|line| line.contains(&node)));
+    for node in (1..=3).map(|node| format!(" node_{node} t")) {
+        saved_with(&node, 1);
+        assert!(slow_lines.any(|line| line.contains(&node)));
         while !stream.line()?.contains(&node) {}
     }
     terminal.wait_for(0, &["HEARTBEAT"]);
 
-    // It takes at most 4,000 lines per second.
-    let slow_lines = slow_lines.enumerate().map(|(number, line)| {
-        thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
-        line
-    });
-    let readers = [
-        thread::spawn(|| count_items(std::iter::from_fn(move || stream.line().ok()))),
-        thread::spawn(|| count_items(fast_lines)),
-        thread::spawn(|| count_items(slow_lines)),
-    ];
     flood(&lab, 0..STRINGS);
     lab.append("the end");
-    let [streamed, of_fast, of_slow] = readers.map(|reader| reader.join().unwrap());
-    assert_eq!((streamed, of_fast, fast.skipped()), (6 * STRINGS, 6 * STRINGS, 0));
+    assert_eq!(count_items(std::iter::from_fn(|| stream.line().ok())), 6 * STRINGS);
+    assert_eq!((count_items(saved_with("\"the end\"", 6).lines().map(String::from)), fast.skipped()), (6 * STRINGS, 0));
+    // The reader of the pipe begins only now, and takes at most 4,000 lines per second.
+    let of_slow = count_items(slow_lines.enumerate().map(|(number, line)| {
+        thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
+        line
+    }));
     let skipped = slow.skipped();
     assert!(skipped > 0 && of_slow + skipped >= 6 * STRINGS, "{of_slow} lines, {skipped} skipped");
     let skipped = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);

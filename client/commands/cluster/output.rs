@@ -95,7 +95,7 @@ impl ClusterOutput {
 
     pub fn flush(&mut self) -> Result<(), Failure> {
         let lines = std::mem::take(&mut self.lines);
-        let Destination::Terminal { rows, path, file, .. } = &mut self.to else { return print(&lines) };
+        let Destination::Terminal { rows, throttle, path, file } = &mut self.to else { return print(&lines) };
         if lines.is_empty() {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl ClusterOutput {
             rows.say(&format!("cannot write to {}: {error}; later lines are not saved", path.display()));
             *file = None;
         }
-        print(&rows.write(Screen::now()))
+        throttle.print(&rows.write(Screen::now())).map(drop)
     }
 }
 

@@ -20,7 +20,7 @@ use raft_lab::types::NodeId;
 use crate::reach::feed::{self, FeedItem, WatchedLine, gather};
 use crate::reach::throttle::{self, Throttle};
 use crate::terminal::options::{Arguments, Command, Needs, Options};
-use crate::terminal::output::{Failure, print, report};
+use crate::terminal::output::{Failure, report};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
@@ -109,9 +109,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             }
             None => lines.iter().for_each(|line| line.push(&mut text, colors)),
         }
-        let began = Instant::now();
-        print(&text)?;
-        printing = if is_behind { printing + began.elapsed() } else { Duration::ZERO };
+        let took = throttle.print(&text)?;
+        printing = if is_behind { printing + took } else { Duration::ZERO };
         report(notes);
     }
     Ok(())
