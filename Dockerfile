@@ -5,13 +5,13 @@ WORKDIR /raft-lab
 COPY Cargo.toml Cargo.lock ./
 COPY src src
 COPY client client
-RUN cargo build --release --locked --offline
+RUN cargo build --profile quick --locked --offline
 
 FROM debian:bookworm-slim
 # A fresh named volume takes the owner of the folder that it covers, so the folder is made here, for the user of below.
 RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin raft \
  && install -d -o raft -g raft -m 750 /data
-COPY --from=build /raft-lab/target/release/node /raft-lab/target/release/client /usr/local/bin/
+COPY --from=build /raft-lab/target/quick/node /raft-lab/target/quick/client /usr/local/bin/
 USER raft
 # RAFT_LAB_IMAGE: the client names the commands of Docker.
 ENV DATA_DIR=/data RAFT_LAB_IMAGE=1
