@@ -1,15 +1,15 @@
 //! Slow is not dead, with real nodes: a slow link, a reader of the log that stalls, a process that was stopped.
 #![cfg(unix)] // kill -STOP
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::Lab;
+use crate::common::{Lab, PATIENCE};
 use raft_lab::event::Fact;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
@@ -101,7 +101,7 @@ fn a_follower_behind_a_slow_link_catches_up_without_an_election() -> io::Result<
 fn a_reader_that_stalls_and_processes_that_were_stopped_end_no_node() -> io::Result<()> {
     let mut lab = Lab::prepare(3, &[]);
     // Three nodes in one terminal.
-    let (mut reader, writer) = io::pipe()?;
+    let (reader, writer) = io::pipe()?;
     for node in 1..=3 {
         let mut command = lab.command(node);
         command.stdout(Stdio::from(writer.try_clone()?));
@@ -127,15 +127,14 @@ fn a_reader_that_stalls_and_processes_that_were_stopped_end_no_node() -> io::Res
     (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
 
     // The reader comes back, and no line is missing.
-    let read = thread::spawn(move || {
-        let mut text = String::new();
-        reader.read_to_string(&mut text).map(|_| text)
-    });
-    lab.wait_for_equal_logs();
-    (1..=3).for_each(|node| {
-        lab.stop(node);
-    });
-    let text = read.join().unwrap_or_else(|_| panic!("the reader"))?;
+    let (sender, lines) = mpsc::channel();
+    thread::spawn(move || BufReader::new(reader).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    let (mut text, mut commits) = (String::new(), 0);
+    while commits < 3 {
+        let line = lines.recv_timeout(PATIENCE).expect("each node logs the last commit");
+        commits += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
+        text += &(line + "\n");
+    }
     // A node that hears late commits several entries in one line: what counts is that its lines leave no entry out.
     let mut logs = LogReader::new();
     logs.read("the terminal", text.as_bytes()).unwrap();
