@@ -79,15 +79,22 @@ services:
   client:
     <<: *client
     container_name: client
+    environment: { HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
     command: ["demo", "--at-start"]
 
   # For `docker exec lab client …`. It has no ports, so it also runs if those of `web` are taken.
+  #
+  # Since 2.39, `up` shows nothing more of a container that was stopped and started by hand, so `watch --restarted` repeats
+  # the lines of such nodes. Compose 1 shows them itself; it sets no COMPOSE_PROJECT_NAME. If `watch` ends, lab keeps running.
   lab:
     <<: *node
     container_name: lab
     hostname: lab
-    environment: { NO_COLOR: "${NO_COLOR:-}" }
-    command: ["sleep", "infinity"]
+    environment: { COLOR: "${COLOR:-always}", NO_COLOR: "${NO_COLOR:-}" }
+    command:
+      - sh
+      - -c
+      - test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" client watch --restarted; exec sleep infinity
     healthcheck: { test: ["CMD", "true"] }
 
   # Reachable from this machine only. Docker takes just these ports or fails, so they are some that hardly any program

@@ -15,7 +15,16 @@ const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
 /// Should standard output have colours? Yes on a terminal, unless the environment says no.
 pub fn wanted() -> bool {
-    io::stdout().is_terminal() && !unwanted(|name| Some(env::var_os(name)?.to_string_lossy().into_owned()))
+    io::stdout().is_terminal() && !unwanted(variable)
+}
+
+/// Would a node of Compose print colours in this environment?
+pub fn of_nodes() -> bool {
+    variable("COLOR").is_some_and(|color| color == "always") && !unwanted(variable)
+}
+
+fn variable(name: &str) -> Option<String> {
+    Some(env::var_os(name)?.to_string_lossy().into_owned())
 }
 
 /// The choice of `--color`; the default is `auto`.

@@ -1,10 +1,11 @@
 //! `client watch`: the events of all nodes as they happen, in one order.
 //!
 //! `rows` makes them short for people, with `story_faults` and `uncommitted`. `live_rows` writes these rows for a
-//! terminal. There the output begins with the last election, which `election` finds.
+//! terminal. There the output begins with the last election, which `election` finds. `restarted` is a filter.
 
 mod election;
 mod live_rows;
+mod restarted;
 mod rows;
 mod story_faults;
 mod uncommitted;
@@ -24,6 +25,7 @@ use crate::terminal::output::{Failure, report};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
+use restarted::Restarted;
 
 pub const COMMAND: Command = Command {
     usage: "watch [OPTIONS]",
@@ -45,8 +47,10 @@ lines, and a message says how many.
 
 Options:
   --no-heartbeats   Hide heartbeats
+  --restarted       Used by Compose. Print only the full lines of nodes that
+                    are restarted from now on; COLOR=always adds colours
 ",
-    flags: &[("--no-heartbeats", None)],
+    flags: &[("--no-heartbeats", None), ("--restarted", None)],
     run: Needs::OnNodes(run),
 };
 
@@ -64,11 +68,13 @@ const SLOW_PIPE: Duration = Duration::from_secs(3);
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.no_words("watch")?;
     let (sender, news) = sync_channel(QUEUE);
-    feed::watch(options.cluster.members(), false, &sender)?;
+    let mut restarted = arguments.has("--restarted").then(Restarted::default);
+    // A restart is recognized by comparison with a node's earlier lines.
+    feed::watch(options.cluster.members(), restarted.is_some(), &sender)?;
     drop(sender);
     // On a terminal the rows are short, for a person. A program gets each line as it came.
-    let colors = palette::wanted();
-    let mut rows = width::is_seen().then(|| LiveRows::new(colors, None));
+    let colors = if restarted.is_some() { palette::of_nodes() } else { palette::wanted() };
+    let mut rows = (width::is_seen() && restarted.is_none()).then(|| LiveRows::new(colors, None));
     let mut first = rows.as_mut().map(|rows| from_last_election(&news, options.cluster.size(), rows));
     let heartbeats = !arguments.has("--no-heartbeats");
     let (mut lost, mut throttle, mut printing) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
@@ -76,6 +82,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let is_behind = batch.len() >= feed::BATCH;
         if !lost.is_empty() && !is_behind {
             batch.extend(until_quiet(&news));
+        }
+        if let Some(restarted) = &mut restarted {
+            batch.retain(|item| matches!(item, FeedItem::Line(_, line) if restarted.selects(line)));
         }
         let (mut lines, mut others) = (Vec::new(), Vec::new());
         for one in batch {

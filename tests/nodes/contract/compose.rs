@@ -1,4 +1,4 @@
-//! The services and variables of docker-compose.yml. `tests/docker.rs` runs them.
+//! The services and variables of docker-compose.yml. `tests/docker/main.rs` runs them.
 
 use std::fs;
 
@@ -31,7 +31,8 @@ fn the_services_volumes_and_variables_of_compose() {
         assert!(services.contains(setting), "no {setting}");
     }
     // `up` makes a node anew if a setting has changed, and its printed lines are gone. So nothing may come from the
-    // terminal.
+    // terminal. Compose itself sets the project's name.
+    let variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
     for variable in services.split("${").skip(1).filter_map(|rest| rest.split_inclusive('}').next()) {
         assert!(variables.contains(&&*format!("${{{variable}")), "{variable} is no setting of the lab");
     }
