@@ -28,10 +28,11 @@ impl Raft {
             }
             return self.reset_election_timer();
         }
-        let since = |then| self.now.saturating_sub(then);
         let why = match &self.state {
-            State::PreCandidate(tally) | State::Candidate(tally) => Reason::NoMajority { since: since(tally.began) },
-            _ => Reason::NoHeartbeat { quiet: since(self.last_contact) },
+            State::PreCandidate(tally) | State::Candidate(tally) => {
+                Reason::NoMajority { since: self.since(tally.began) }
+            }
+            _ => Reason::NoHeartbeat { quiet: self.since(self.last_contact) },
         };
         if self.config.pre_vote { self.start_pre_vote(why) } else { self.start_election(why) }
     }
@@ -118,8 +119,8 @@ impl Raft {
 
     /// Another node asks for a pre-vote (thesis §9.6).
     pub(super) fn on_pre_vote(&mut self, from: NodeId, last: EntryId, voter: Option<DiskId>) {
-        let (term, quiet) = (self.current_term() + 1, self.now.saturating_sub(self.last_contact));
-        let heard_lately = self.config.rules.heard_lately(quiet, self.config.heartbeat_interval);
+        let (term, quiet) = (self.current_term() + 1, self.since(self.last_contact));
+        let heard_lately = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
         let vote = match self.state {
             State::Leader(_) => Err(Reason::Leads { leader: self.config.id, term: self.current_term() }),
             State::Follower { leader: Some(leader) } if heard_lately => Err(Reason::HeardLeader { leader, quiet }),

@@ -14,6 +14,11 @@ impl Raft {
         self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
     }
 
+    /// The time since `then` in whole milliseconds, so that it is the difference of two timestamps in the log output.
+    pub(super) fn since(&self, then: Duration) -> Duration {
+        Duration::from_millis(self.now.as_millis().saturating_sub(then.as_millis()) as u64)
+    }
+
     pub(super) fn error(&mut self, text: String) {
         self.report(Fact::Error { text });
     }

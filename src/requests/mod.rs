@@ -51,7 +51,7 @@ pub struct Response<C> {
     pub client: C,
     pub request: Request,
     pub answer: Answer,
-    /// What to log. A plain `ok` needs no line: the COMMIT line says the same.
+    /// What to log. The result of a committed entry needs no line here: every node logs that.
     pub line: Option<ClientLine>,
 }
 
@@ -114,19 +114,18 @@ impl<C> Requests<C> {
     pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
         let waiting = self.waiting.remove(&token?)?;
         let why = || applied.to_string();
-        let (outcome, answer) = match applied {
-            Applied::Ok(id) | Applied::Readmitted(id) => return Some(waiting.respond(Answer::Appended(id), None)),
-            Applied::Repeated(id) => ("again", Answer::Appended(id)),
-            Applied::Full { .. } => ("refused", Answer::error(ErrorCode::Full, &why())),
+        let answer = match applied {
+            Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
+            Applied::Full { .. } => Answer::error(ErrorCode::Full, &why()),
             Applied::Gap { expected } => {
                 let text = "a session's requests must be numbered without gaps";
-                ("refused", Answer::error(ErrorCode::SessionGap { expected }, text))
+                Answer::error(ErrorCode::SessionGap { expected }, text)
             }
-            Applied::Expired => ("refused", Answer::error(ErrorCode::SessionExpired, &why())),
-            Applied::Forgotten => ("refused", Answer::error(ErrorCode::SessionForgotten, &why())),
-            Applied::Noop => ("refused", Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request")),
+            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &why()),
+            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &why()),
+            Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
-        Some(waiting.respond(answer, Some(format!("{outcome}: {applied}"))))
+        Some(waiting.respond(answer, None))
     }
 
     /// A majority has confirmed a read, and all that was committed before it is applied. The caller answers it now,

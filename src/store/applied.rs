@@ -29,6 +29,20 @@ pub enum Applied {
     Forgotten,
 }
 
+impl Applied {
+    /// Why the entry has changed nothing, for the log output. `None`: it was applied, or had nothing to apply.
+    pub(crate) fn why_skipped(self) -> Option<String> {
+        Some(match self {
+            Applied::Ok(_) | Applied::Noop | Applied::Readmitted(_) => return None,
+            Applied::Repeated(_) => format!("a retry, {self}"),
+            Applied::Forgotten => "a retry, already applied as an earlier entry".to_string(),
+            Applied::Full { .. } => "a limit of the key/value store is reached".to_string(),
+            Applied::Gap { expected } => format!("its session must send request {expected} first"),
+            Applied::Expired => "its session has expired, or is unknown".to_string(),
+        })
+    }
+}
+
 impl fmt::Display for Applied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, Fact, Reason};
 
 use crate::common::{Lab, PATIENT};
 
@@ -86,4 +86,71 @@ fn a_voter_says_how_much_time_its_own_timer_had_left() {
     lab.wait_for_lines(late, " TERM ", 2);
     let last = lab.lines_with(late, " TERM ").pop().unwrap();
     assert!(!last.contains("my own timer"), "{last}");
+}
+
+#[test]
+fn the_silence_before_an_election_is_the_difference_of_two_timestamps() {
+    let mut lab = Lab::start_with(3, &PATIENT);
+    let leader = lab.wait_for_leader();
+    lab.append("x");
+    lab.wait_for_equal_logs();
+    // No regular heartbeat follows the read, and the followers' timers wait for the test.
+    (1..=3).for_each(|node| drop(lab.fault(node, "timer off").unwrap()));
+    std::thread::sleep(Duration::from_millis(600));
+    lab.ask(leader, "log").unwrap();
+    lab.wait_for_lines(leader, "CLIENT     read: an extra heartbeat", 1);
+    lab.kill(leader);
+    let follower = lab.others(leader)[0];
+    lab.wait_for_lines(follower, " lost: ", 1);
+    lab.fault(follower, "timeout").unwrap();
+    let is_timeout = |event: &Event| matches!(event.fact, Fact::State { why: Reason::NoHeartbeat { .. }, .. });
+    let events = lab.wait_until("the timeout is logged", || {
+        let events = lab.events(follower);
+        let timeout = events.iter().rposition(|event| is_timeout(event) && event.term > 0)?;
+        Some(events[..=timeout].to_vec())
+    });
+    let [before @ .., timeout] = &events[..] else { panic!() };
+    let heard = before.iter().rfind(|event| event.fact.is_heartbeat()).unwrap();
+    let millis = (timeout.at + Duration::from_secs(86_400) - heard.at).as_millis() % 86_400_000;
+    let silence = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
+    assert!(timeout.to_string().ends_with(&silence), "{heard}\n{timeout}");
+
+    // Reads at a high rate do not fill the log output.
+    let lab = Lab::start_with(3, &PATIENT);
+    let leader = lab.wait_for_leader();
+    let mut client = lab.open(leader);
+    for _ in 0..200 {
+        client.send("get \"none\"\n").and_then(|()| client.line()).unwrap();
+    }
+    assert!(lab.lines_with(leader, " read: ").len() < 50, "{}", lab.story());
+}
+
+#[test]
+fn each_node_logs_a_retry_once_with_both_ids() {
+    let mut lab = Lab::start_with(3, &PATIENT);
+    let leader = lab.wait_for_leader();
+    lab.wait_for_equal_logs();
+    let session = lab.ask(leader, "session").unwrap()[0].rsplit(' ').next().unwrap().to_string();
+    let append = |lab: &Lab, number| lab.ask(leader, &format!("append {session} {number} \"x\"")).unwrap().remove(0);
+    let first = append(&lab, 1);
+    assert_eq!(append(&lab, 1), first);
+    let [late, restarted] = lab.others(leader)[..] else { panic!() };
+    let retry = lab.status(leader).unwrap().last;
+    let line = format!("CLIENT     {retry} \"x\" is skipped: a retry, already applied as {}", &first["ok ".len()..]);
+    (1..=3).for_each(|node| lab.wait_for_lines(node, &line, 1));
+    // A node that was down logs it when it catches up, but not what it has logged before.
+    lab.kill(late);
+    append(&lab, 5);
+    lab.start_node(late);
+    lab.wait_for_lines(late, "is skipped: its session must send request 2 first", 1);
+    lab.kill(restarted);
+    lab.start_node(restarted);
+    lab.append("last");
+    for node in 1..=3 {
+        lab.wait_until("the last commit is logged", || {
+            lab.lines_with(node, " COMMIT ").iter().any(|line| line.contains("\"last\"")).then_some(())
+        });
+        assert_eq!(lab.lines_with(node, &line).len(), 1, "{}", lab.story());
+    }
+    lab.judge();
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::replica::Replica;
-use crate::event::Fact;
+use crate::event::{EntryText, Fact};
 use crate::node::answers::reply::Reply;
 use crate::node::answers::{Answers, write_all};
 use crate::node::event_log::client_lines::ClientLines;
@@ -13,7 +13,9 @@ use crate::node::inbox::ReplyTo;
 use crate::node::limits::MANY_CLIENTS;
 use crate::requests::local_reads::LocalReads;
 use crate::requests::{Response, questions};
+use crate::store::Applied;
 use crate::text::random::Random;
+use crate::types::Entry;
 use crate::wire::client::{Answer, Request};
 
 pub struct Clients {
@@ -85,6 +87,14 @@ impl Clients {
         if let Some(text) = self.lines.say(replica.node.clock.now(), about, text) {
             replica.report(Fact::Client { text });
         }
+    }
+
+    /// Logs a committed entry that changes nothing, such as a retry. Like its COMMIT line, this is not rate-limited
+    /// unless standard output is behind.
+    pub fn report_skipped(&mut self, entry: &Entry, applied: Applied, replica: &Replica) {
+        let Some(why) = applied.why_skipped().filter(|_| entry.id.index > replica.committed_at_start) else { return };
+        let text = format!("{} {} is skipped: {why}", entry.id, EntryText::of(&entry.command));
+        if replica.uses_ranges { self.report(&text, &text, replica) } else { replica.report(Fact::Client { text }) }
     }
 
     /// Logs how many lines were left out, once their time is over.

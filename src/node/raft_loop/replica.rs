@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::extra_heartbeat;
 use crate::disk::{LogEnd, Wal};
 use crate::event::{Event, Fact};
+use crate::node::limits::{EXTRA_HEARTBEAT_GAP, LOGGED_EXTRA_HEARTBEATS};
 use crate::node::shared::Shared;
+use crate::policy::Burst;
 use crate::raft::Raft;
 use crate::raft::ready::{Input, Ready};
 use crate::requests::questions::{self, Metrics};
@@ -31,7 +34,11 @@ pub struct Replica {
     /// The disk has the note that everything through here is committed.
     noted: Index,
     /// Standard output is behind, so consecutive entries share a line.
-    uses_ranges: bool,
+    pub uses_ranges: bool,
+    /// An earlier process of this node has applied and logged the entries through here.
+    pub committed_at_start: Index,
+    /// How quickly extra heartbeats follow each other.
+    extra_heartbeats: Burst,
 }
 
 /// Measures the load for `status`, about once per second.
@@ -82,6 +89,8 @@ impl Replica {
             slow_sync,
             noted,
             uses_ranges: false,
+            committed_at_start: noted,
+            extra_heartbeats: Burst::new(LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
         }
     }
 
@@ -91,12 +100,27 @@ impl Replica {
 
     pub fn step(&mut self, inputs: Vec<Input>) -> Ready {
         self.stepped_at = self.node.clock.now();
+        let extra = inputs.iter().find_map(|input| extra_heartbeat::line(&self.raft, input));
         let mut ready = self.raft.step(self.stepped_at, inputs);
+        extra.into_iter().for_each(|fact| self.report_extra_heartbeat(fact, &mut ready));
         self.use_ranges_if_needed(&mut ready);
         if let Some(heard) = self.raft.heard() {
             self.heard_at = Some(self.stepped_at.saturating_sub(heard));
         }
         ready
+    }
+
+    /// Adds the line to a step that has logged nothing, unless reads come at a high rate.
+    fn report_extra_heartbeat(&mut self, fact: Fact, ready: &mut Ready) {
+        let (at, term, role) = (self.stepped_at, self.raft.current_term(), self.raft.role());
+        // A follower ignores the message of a node that it does not trust.
+        if !ready.events().is_empty() || role == Role::Follower && self.raft.heard() != Some(Duration::ZERO) {
+            return;
+        }
+        self.extra_heartbeats.add(at);
+        if self.extra_heartbeats.end(at).is_none() {
+            ready.events().push(Event { at, node: self.node.id, term, role, fact });
+        }
     }
 
     /// While standard output is behind, consecutive entries share a line. A line says when that begins and ends.

@@ -1,0 +1,24 @@
+//! Logs the heartbeats that a leader sends between its regular ones, mostly to confirm a read (thesis §6.4).
+//!
+//! They reset the followers' election timers, too. Without a line, `no heartbeat for 6.768 s` would contradict the
+//! timestamps before it.
+
+use crate::event::Fact;
+use crate::raft::Raft;
+use crate::raft::ready::Input;
+use crate::types::Role;
+use crate::types::message::Body;
+
+/// The line for an input that is such a heartbeat, or causes one. Call it before the step.
+pub fn line(raft: &Raft, input: &Input) -> Option<Fact> {
+    match (raft.role(), input) {
+        (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => {
+            Some(Fact::Client { text: "read: an extra heartbeat confirms that this node is still the leader".into() })
+        }
+        (Role::Follower, Input::Message { from, message }) if message.term == raft.current_term() => {
+            let is_empty = matches!(&message.body, Body::AppendEntries { entries, .. } if entries.is_empty());
+            is_empty.then_some(Fact::HeartbeatReceived { from: from.node })
+        }
+        _ => None,
+    }
+}
