@@ -36,8 +36,9 @@ names! {
     LeaderCompleteness "a new leader has all committed entries (§5.4)",
     /// A restart loses nothing that was on disk (§5.1, persistent state).
     KeptOnDisk "a restart loses nothing committed (§5.1)",
-    /// A leader sends heartbeats as long as it leads (§5.2).
-    Heartbeats "a leader sends heartbeats while it leads (§5.2)",
+    /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
+    /// intervals are not checked: a paused process or a fault can delay a correct leader.
+    Heartbeats "a new leader sends a heartbeat to all connected nodes (§5.2)",
     /// A line agrees with itself: a role prints only the lines of that role (Figure 2).
     LineAgrees "no line contradicts itself",
 }

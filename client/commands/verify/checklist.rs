@@ -30,15 +30,15 @@ struct ProcessSpan {
     next: Option<usize>,
 }
 
-/// Each question with its answer, in the order of the lab's text.
+/// The four runs under their names in README.md, and two more questions; each with its answer.
 pub fn answers(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
     let processes = processes(lines);
     [
-        ("an election happened", election(lines)),
-        ("a split vote ended with a leader", split_vote(lines)),
-        ("a new leader was elected after the leader stopped", elections_after_stops(lines, &processes)),
-        ("the leader stayed when a follower stopped", follower_stopped(lines, &processes)),
+        ("typical run", typical_run(lines)),
+        ("split vote", split_vote(lines)),
+        ("dead leader", elections_after_stops(lines, &processes)),
+        ("dead follower", follower_stopped(lines, &processes)),
         ("each restarted node rejoined and caught up", revived(lines, &processes)),
         ("all appended entries are on all nodes", on_all_nodes(logs)),
     ]
@@ -66,16 +66,21 @@ fn is_election(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.fact, Fact::State { .. })
 }
 
-fn election(lines: &[LogLine]) -> Observation {
+/// An election, and then a client's entry that is appended and committed.
+fn typical_run(lines: &[LogLine]) -> Observation {
     let Some(first) = lines.iter().position(is_election) else { return not_seen("no line shows a leader's election") };
-    let what = match lines.iter().filter(|line| is_election(line)).count() {
-        1 => "1 leader was elected".to_string(),
-        elections => format!("{elections} leaders were elected; the first"),
-    };
-    Observation::Seen { what, lines: vec![first] }
+    let shown = (first..lines.len()).find_map(|at| match &lines[at].event.fact {
+        Fact::Append { span, source: Source::Client } => Some((at, span.first.index)),
+        _ => None,
+    });
+    let commit = shown.and_then(|(at, index)| (at..lines.len()).find(|at| committed(&lines[*at]) >= Some(index)));
+    let Some(commit) = commit else { return not_seen("a leader was elected, but no client's entry was committed") };
+    let what = format!("{} was elected, and a client's entry was committed", lines[first].event.node);
+    Observation::Seen { what, lines: vec![first, commit] }
 }
 
-/// A leader's process that ended, and the next election of a later term.
+/// A leader's process that ended, and the next election of a later term. The winner must have been running all the
+/// time: a restart of the whole cluster is no dead-leader run.
 fn elections_after_stops(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let elections: Vec<usize> = (0..lines.len()).filter(|at| is_election(&lines[*at])).collect();
     let next = |process: &ProcessSpan| {
@@ -92,18 +97,25 @@ fn elections_after_stops(lines: &[LogLine], processes: &[ProcessSpan]) -> Observ
         .map(|process| (process, next(process)))
         .filter(|(process, next)| next.is_some() || process.next.is_some())
         .collect();
-    let followed = stops.iter().filter(|(_, next)| next.is_some()).count();
-    let Some((process, next)) = stops.iter().find_map(|(process, next)| Some((process, (*next)?))) else {
+    let starts: BTreeSet<(NodeId, usize)> = processes.iter().map(|process| (process.node, process.first)).collect();
+    let ran_on = |stop: &ProcessSpan, won: &usize| {
+        let winner = lines[*won].event.node;
+        starts.range((winner, stop.last)..(winner, *won)).next().is_none()
+    };
+    let followed: Vec<_> =
+        stops.iter().filter_map(|(stop, won)| Some((stop, won.filter(|won| ran_on(stop, won))?))).collect();
+    let Some(&(process, next)) = followed.first() else {
         return match stops.first() {
             None => not_seen("no leader was stopped"),
             Some((process, _)) => {
-                Observation::NotSeen(format!("the leader {} was stopped, but no election follows", process.node))
+                not_seen(&format!("the leader {} was stopped, but no node that kept running replaced it", process.node))
             }
         };
     };
     let (old, new) = (&lines[process.last].event, &lines[next].event);
     let what = format!(
-        "{followed} of {} stops; {}, leader of t{}, goes silent, and {} leads t{}",
+        "{} of {} stops; {}, leader of t{}, goes silent, and {} leads t{}",
+        followed.len(),
         stops.len(),
         old.node,
         old.term,
@@ -278,19 +290,19 @@ fn split_vote(lines: &[LogLine]) -> Observation {
     Observation::Seen { what, lines: vec![first, second, next] }
 }
 
-/// A follower's process that ended while a leader led on: the leader goes on printing lines, and there is no election
-/// until the follower starts again.
+/// A follower's process that ended, and started again while the same leader kept leading.
 fn follower_stopped(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
+    let leading: Vec<usize> = (0..lines.len()).filter(|at| lines[*at].event.role == Role::Leader).collect();
     let stop = processes.iter().find_map(|process| {
-        let end = &lines[process.last].event;
-        let again = process.next?;
-        let between = &lines[process.last + 1..again];
-        let leads = between.iter().rposition(|line| line.event.role == Role::Leader)?;
-        let calm = end.role == Role::Follower && !between.iter().any(is_election);
-        calm.then_some([process.last, process.last + 1 + leads, again])
+        let (end, again) = (&lines[process.last].event, process.next?);
+        let leads = *leading.get(leading.partition_point(|at| *at < again))?;
+        let stayed = end.role == Role::Follower && lines[leads].event.term == end.term;
+        let followed =
+            || lines[process.first..=process.last].iter().any(|line| line.event.node == end.node && follows(line));
+        (stayed && followed()).then_some([process.last, again, leads])
     });
     let Some(shown) = stop else { return not_seen("no follower was stopped and restarted under the same leader") };
-    let [node, leader, _] = shown.map(|line| &lines[line].event);
+    let [node, _, leader] = shown.map(|line| &lines[line].event);
     let what = format!("{} was down, and {} stayed the leader of t{}", node.node, leader.node, leader.term);
     Observation::Seen { what, lines: shown.to_vec() }
 }

@@ -114,6 +114,9 @@ fn write_holes(report: &mut Report, logs: &Logs) {
 fn judged(report: &mut Report, logs: &Logs, property: Property, found: &Verdict) {
     let by = property.judged_by();
     match found {
+        Verdict::Holds(times) if property == Property::Heartbeats => {
+            report.item("PASS", "32", &format!("{property:<64} {by}: {times}; intervals are not checked"));
+        }
         Verdict::Holds(times) => report.item("PASS", "32", &format!("{property:<64} {by}: {times}")),
         Verdict::NotSeen => {
             report.item("----", "2", &format!("{property:<64} not checked: the output has no {by}"));

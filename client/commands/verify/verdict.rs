@@ -38,7 +38,9 @@ pub fn verdict(logs: &Logs, judgement: &Judgement) -> (String, u8) {
     }
     let missing = missing(logs, judgement);
     if missing.is_empty() {
-        return ("PASS: the protocol held; no property is violated".to_owned(), 0);
+        let checked = judgement.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
+        let all = judgement.verdicts.len();
+        return (format!("PASS: no violation found; checked {checked} of {all} properties{}", caveat(logs)), 0);
     }
     let more = match missing.len().saturating_sub(MAX_NAMED) {
         0 => String::new(),
@@ -46,6 +48,12 @@ pub fn verdict(logs: &Logs, judgement: &Judgement) -> (String, u8) {
     };
     let named: Vec<&str> = missing.iter().take(MAX_NAMED).map(String::as_str).collect();
     (format!("INCOMPLETE: no violation found, but {}{more}", named.join("; ")), 3)
+}
+
+/// What limits a result without a violation.
+pub fn caveat(logs: &Logs) -> &'static str {
+    let has_marks = logs.lines.iter().all(|line| line.is_sure);
+    if has_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 
 /// The last line, if there are several runs.

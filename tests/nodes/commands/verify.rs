@@ -103,11 +103,36 @@ fn reports(input: &str, code: i32, parts: &[&str]) -> String {
 
 #[test]
 fn a_true_story_passes_and_the_checklist_is_seen() {
-    let report = reports(&marked(&story()), 0, &["\n(stdin): PASS: the protocol held; no property is violated\n"]);
+    let report = reports(&marked(&story()), 0, &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"]);
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
     assert!(report.lines().count() < 40, "more than a screen: {report}");
+}
+
+#[test]
+fn a_pass_says_what_was_not_checked() {
+    let unmarked = "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
+    reports(&story(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
+    let story = story();
+    let (first_term, _) = story.split_once("12:00:16.001").unwrap();
+    reports(&marked(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
+}
+
+/// Ctrl-C and `up` stop a leader and its followers, too.
+#[test]
+fn a_restart_of_the_whole_cluster_is_no_dead_leader_or_follower() {
+    let runs =
+        ["seen      typical run: ", "not seen  split vote: ", "seen      dead leader: ", "not seen  dead follower"];
+    reports(&marked(&story()), 0, &runs);
+    let start = |node| {
+        let disk = format!("log through 2@1 sum={}, disk 000000000000000{node}", sum(2));
+        format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {disk}\n")
+    };
+    let last = "12:00:10.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it\n";
+    let text = story().replacen("12:00:16.001", &format!("{last}{}{}12:00:16.001", start(2), start(3)), 1);
+    let (_, report, _) = verify(&["-"], &marked(&text));
+    assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
 /// A node that is stopped again at once can show nothing: the others are judged, and the run is whole.
@@ -172,7 +197,7 @@ const FALSE: [(&str, &str, &str, &str); 9] = [
         "node_2 t2  LEADER    STATE ",
     ),
     (
-        "a leader sends heartbeats while it leads",
+        "a new leader sends a heartbeat to all",
         "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3",
         "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2",
         "node_1 t1  LEADER    STATE",
