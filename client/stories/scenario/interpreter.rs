@@ -15,11 +15,12 @@ use raft_lab::types::{Command, EntryId, NodeId, Role, Term};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::{Fault, Held};
 
-use super::script::Script;
+use super::script::{Script, renumbered};
 use super::stage::{ASK, CLIENT, LOOK, LineIndex, Played, Stage, Stop};
 use crate::reach::connection::Connection;
 use crate::reach::feed::{FeedItem, WatchedLine};
 use crate::reach::pages::Page;
+use crate::reach::status;
 use crate::reach::thread::start_thread;
 use crate::terminal::output::Failure;
 
@@ -70,11 +71,14 @@ impl Interpreter<'_> {
             let mut next = script.lines[after..].iter().filter(|line| !matches!(line.says, Instruction::Words(_)));
             let flows =
                 next.next().is_none_or(|next| matches!(next.says, Instruction::DeliverAll | Instruction::Run(_)));
+            let real = |text: &String| renumbered(text, interpreter.past);
             match &line.says {
-                Instruction::Words(words) => interpreter.stage.narrator.tells(words)?,
-                Instruction::Question(question, answers) => interpreter.stage.narrator.asks(question, answers)?,
+                Instruction::Words(words) => interpreter.stage.narrator.tells(&real(words))?,
+                Instruction::Question(question, answers) => {
+                    interpreter.stage.narrator.asks(&real(question), &Vec::from_iter(answers.iter().map(real)))?
+                }
                 Instruction::Claim(claim) => interpreter.claim(claim, line)?,
-                Instruction::Lab { .. } => interpreter.begin()?,
+                Instruction::Lab { .. } => interpreter.begin(script.keeps_leader)?,
                 says => {
                     interpreter.stage.narrator.command('>', &line.words)?;
                     interpreter.act(says, flows)?;
@@ -155,35 +159,46 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Switches all timers off. A story begins without a leader, so the leader of a given cluster is killed, and starts
-    /// again as a follower.
-    fn begin(&mut self) -> Played {
+    /// Switches all timers off, and notes where the story begins in the log of a given cluster.
+    fn begin(&mut self, keeps_leader: bool) -> Played {
         self.stage.catch_up()?;
         self.set_timers(&self.stage.running(), false)?;
         self.connected()?;
         self.settle()?;
-        let leaders: Vec<NodeId> =
-            self.statuses()?.iter().filter(|status| status.leads()).map(|status| status.node).collect();
-        if !leaders.is_empty() {
-            self.stage.kill(&leaders, Some(DOWN))?;
-            self.stage.start(&leaders)?;
-            self.set_timers(&leaders, false)?;
-            self.connected()?;
-            self.settle()?;
+        if !keeps_leader {
+            self.depose()?;
         }
         let statuses = self.statuses()?;
         let last = |of: fn(&NodeStatus) -> u64| statuses.iter().map(of).max().unwrap_or_default();
         self.past = EntryId { index: last(|status| status.last.index), term: last(|status| status.term) };
         self.begins = self.stage.now()?;
-        if self.past != EntryId::ZERO {
-            let EntryId { index, term } = self.past;
-            self.stage.narrator.say(&format!(
-                "This cluster has run before: the story's t1 is t{}, and its first entry has index {}.",
-                term + 1,
-                index + 1
-            ))?;
-        }
         Ok(())
+    }
+
+    fn leader(&mut self) -> Played<Option<NodeId>> {
+        Ok(status::leader(&self.statuses()?).map(|status| status.node))
+    }
+
+    /// Makes the leader of a given cluster a follower. A restart is the last resort: in the log output it looks like
+    /// the dead-leader run.
+    fn depose(&mut self) -> Played {
+        let needed = "A story begins without a leader";
+        if let (Some(leader), Some(quiet)) = (self.leader()?, self.stage.check_quorum) {
+            let seconds = quiet.as_secs_f64();
+            self.stage
+                .narrator
+                .say(&format!("{needed}: {leader} pauses its heartbeats, and steps down in {seconds} s."))?;
+            self.stage.silence(quiet + MOMENT)?;
+            self.send_faults(&[leader], |_| vec![Fault::Timeout])?;
+        }
+        if let Some(leader) = self.leader()? {
+            self.stage.narrator.say(&format!("{needed}: {leader} is crashed now, and restarts as a follower."))?;
+            self.stage.kill(&[leader], Some(DOWN))?;
+            self.stage.start(&[leader])?;
+            self.set_timers(&[leader], false)?;
+            self.connected()?;
+        }
+        self.settle()
     }
 
     // ---- faults --------------------------------------------------------------------------------
@@ -313,11 +328,14 @@ impl Interpreter<'_> {
         if self.stage.cast.is_own() {
             return self.stage.kill(nodes, None);
         }
-        let links = self.links_of(nodes);
+        self.stage.narrator.answers("(a crashed node restarts after 1 s, but stays isolated until `restart`)")?;
+        let mut links = self.links_of(nodes);
         self.lose(&links, 100)?;
         self.stage.kill(nodes, Some(DOWN))?;
         self.stage.start(nodes)?;
         self.set_timers(nodes, false)?;
+        // Only the new processes have lost their faults.
+        links.retain(|link| nodes.contains(&link.0));
         self.lose(&links, 100)?;
         self.stage.dead.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
@@ -404,11 +422,7 @@ impl Interpreter<'_> {
             return self.set_timers(&[node], false);
         }
         // Voters refuse a pre-vote for two heartbeats after they have heard a leader (thesis §9.6).
-        let (nodes, lease) = (self.stage.running(), self.stage.heartbeat * 2);
-        self.stage.need("two heartbeat intervals without a leader", &|stage| {
-            let is_over = |status: &NodeStatus| status.heard.is_none_or(|heard| heard > lease);
-            stage.statuses(&nodes)?.iter().all(is_over).then_some(())
-        })?;
+        self.stage.silence(self.stage.heartbeat * 2)?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
         let stands = |event: &Event| event.role != Role::Follower && !matches!(event.fact, Fact::Fault { .. });
         self.stage.need("the node to start an election", &|stage| stage.find(node, since, stands)).map(drop)
@@ -459,9 +473,10 @@ impl Interpreter<'_> {
             }
         };
         match finding.why(|at| self.stage.text(at)) {
-            Some(why) => Err(Stop::Broken(line.wrong(&why))),
+            Some(why) if self.past == EntryId::ZERO => Err(Stop::Broken(line.wrong(&why))),
+            Some(why) => Err(Stop::Broken(line.wrong(&format!("expected that {}: {why}", claim.in_words())))),
             None => {
-                self.stage.narrator.holds(&line.words)?;
+                self.stage.narrator.holds(&claim.in_words())?;
                 self.stage.show(finding.lines().collect())
             }
         }

@@ -1,6 +1,9 @@
 //! Reads a story, and checks that processes can play it.
 
 use raft_lab::play::{self, Instruction, Line, Story};
+use raft_lab::text::number;
+use raft_lab::types::EntryId;
+use raft_lab::types::field::real_id;
 
 /// A story that processes can play: [`Script::read`] has played it in virtual time, and refuses commands that processes
 /// cannot carry out.
@@ -12,6 +15,8 @@ pub struct Script {
     pub size: u64,
     /// `None`: it can be played with pre-vote and without.
     pub pre_vote: Option<bool>,
+    /// The leader of a given cluster stays. Otherwise the story begins without a leader.
+    pub keeps_leader: bool,
     pub lines: Vec<Line>,
 }
 
@@ -39,6 +44,37 @@ impl Script {
             sentence = words.clone();
             lines.remove(0);
         }
-        Ok(Script { name: name.to_string(), sentence, size, pre_vote, lines })
+        Ok(Script { name: name.to_string(), sentence, size, pre_vote, keeps_leader: false, lines })
+    }
+}
+
+/// The narration of a story on a cluster whose log already ends with `past`: `term 2`, `t2`, `index 2` and `2@1` count
+/// on from there, as in claims.
+pub fn renumbered(text: &str, past: EntryId) -> String {
+    let mut before = "";
+    let words = text.split(' ').map(|whole| {
+        let word = whole.trim_matches(|letter: char| letter.is_ascii_punctuation() && letter != '"');
+        let new = match (std::mem::replace(&mut before, whole), number(word)) {
+            ("term" | "Term", Some(term)) => (past.term + term).to_string(),
+            ("index" | "Index", Some(index)) => (past.index + index).to_string(),
+            _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", past.term + term),
+            _ if let Some(id) = real_id(word) => EntryId::new(past.index + id.index, past.term + id.term).to_string(),
+            _ => return whole.to_string(),
+        };
+        whole.replacen(word, &new, 1)
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_terms_and_indexes_are_renumbered() {
+        let text = "In term 2, node_2 (t2) has 3@1 at index 3: \"t1\", 2 of 3. A new term: 2 votes.";
+        let real = "In term 7, node_2 (t7) has 13@6 at index 13: \"t1\", 2 of 3. A new term: 2 votes.";
+        assert_eq!(renumbered(text, EntryId::new(10, 5)), real);
+        assert_eq!(renumbered(text, EntryId::ZERO), text);
     }
 }

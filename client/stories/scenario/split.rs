@@ -4,9 +4,7 @@
 //! hears its own candidate first. So the votes are shared evenly, and nobody has a majority without the vote of the old
 //! leader.
 
-use std::time::Instant;
-
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_lab::play::Story;
 use raft_lab::types::NodeId;
@@ -39,7 +37,8 @@ pub fn split_vote(options: &Options, named: &[NodeId], narrator: Narrator) -> Re
     let split = SplitVote::choose(options, named)?;
     let size = options.cluster.size();
     let Story { lines, .. } = Story::read(&split.story(size));
-    let script = Script { name: "split-vote".to_string(), sentence: String::new(), size, pre_vote: None, lines };
+    let (name, sentence) = ("split-vote".to_string(), String::new());
+    let script = Script { name, sentence, size, pre_vote: None, keeps_leader: true, lines };
     let mut stage = Stage::new(Cast::given(options)?, narrator, HEARTBEAT);
     let runs =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
@@ -91,26 +90,25 @@ impl SplitVote {
 
     fn story(&self, size: u64) -> String {
         let (candidates, voters) = (&self.candidates, &self.voters);
-        let links = |links: Vec<String>| format!("deliver {}", links.join(" "));
+        let others = [&candidates[..], voters].concat();
+        let link = |(from, to): (&NodeId, &NodeId)| format!("{}->{}", from.0, to.0);
+        let links = |from: &[NodeId], to: &[NodeId]| {
+            let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (from, to)));
+            pairs.filter(|(from, to)| from != to).map(link).collect::<Vec<_>>().join(" ")
+        };
         let mut lines = vec![format!("lab {size}")];
+        lines.push("# The timers of all nodes are paused, and messages are delivered step by step.".to_string());
         if let Some(leader) = self.leader {
-            let others: Vec<String> = candidates.iter().chain(voters).map(|node| node.0.to_string()).collect();
-            lines.push("# Without the vote of the one that led nobody can reach a majority.".to_string());
-            lines.push(format!("partition {} | {}", leader.0, others.join(" ")));
+            lines.push(format!("# The leader, {leader}, keeps running. It gets no vote request, so it casts no vote."));
+            lines.push(format!("cut {}", links(candidates, &[leader])));
         }
-        lines.push(
-            "# The timers fire before any of these nodes gets a vote request. Each asks for the votes of all."
-                .to_string(),
-        );
+        lines.push("# These timers fire before any node gets a vote request.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
-        // Each voter first hears its own candidate: once for the pre-vote, and once for the vote.
-        let pairs = voters.iter().zip(candidates.iter().cycle());
-        let own = links(pairs.map(|(voter, node)| format!("{}->{}", node.0, voter.0)).collect());
-        lines.extend((!voters.is_empty()).then(|| own.clone()));
-        lines.push(links(candidates.iter().map(|node| format!("{}->*", node.0)).collect()));
-        lines.push(links(candidates.iter().map(|node| format!("*->{}", node.0)).collect()));
-        lines.extend((!voters.is_empty()).then_some(own));
-        lines.push("deliver".to_string());
+        // First the pre-vote, then the vote. In both, each voter hears its own candidate first.
+        let own: Vec<String> = candidates.iter().cycle().zip(voters).map(link).collect();
+        let round = [own.join(" "), links(candidates, &others), links(&others, candidates)];
+        let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
+        lines.extend(steps.map(|links| format!("deliver {links}")));
         lines.extend(candidates.iter().map(|node| format!("see {}: t1 VOTE voted {node}", node.0)));
         lines.extend(candidates.iter().take(voters.len()).map(|node| format!("see {}: t1 VOTE received", node.0)));
         lines.push("never t1 LEADER".to_string());

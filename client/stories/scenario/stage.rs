@@ -11,7 +11,7 @@ use raft_lab::wire::fault::Fault;
 
 use super::cast::Cast;
 use super::narrator::{Narrator, shown};
-use crate::reach::faults::{heal, send_faults};
+use crate::reach::faults::{heal, in_force, send_faults};
 use crate::reach::feed::{FeedItem, WatchedLine};
 use crate::reach::status;
 use crate::terminal::options::{Audience, Options};
@@ -51,6 +51,8 @@ pub struct Stage {
     pub narrator: Narrator,
     /// The heartbeat interval of the nodes.
     pub heartbeat: Duration,
+    /// A leader steps down if no majority has answered for this long (check-quorum). `None`: it does not.
+    pub check_quorum: Option<Duration>,
     /// The addresses of the nodes, and how long to wait for a condition.
     pub options: Options,
     pub cast: Cast,
@@ -63,7 +65,7 @@ pub struct Stage {
 impl Stage {
     pub fn new(cast: Cast, narrator: Narrator, heartbeat: Duration) -> Stage {
         let options = Options { cluster: cast.cluster.clone(), timeout: PATIENCE, audience: Audience::Terminal };
-        Stage { narrator, heartbeat, options, cast, heard: Vec::new(), dead: BTreeMap::new() }
+        Stage { narrator, heartbeat, check_quorum: None, options, cast, heard: Vec::new(), dead: BTreeMap::new() }
     }
 
     fn all(&self) -> impl Iterator<Item = NodeId> {
@@ -186,6 +188,13 @@ impl Stage {
         statuses.iter().all(follows).then_some((leader.node, leader.term))
     }
 
+    /// Waits until no running node has heard a leader, or as leader a majority, for this long.
+    pub fn silence(&mut self, lasts: Duration) -> Played {
+        let (nodes, what) = (self.running(), format!("{} s without a message of a leader", lasts.as_secs_f64()));
+        let is_over = |status: &NodeStatus| status.heard.is_none_or(|heard| heard > lasts);
+        self.need(&what, &|stage| stage.statuses(&nodes)?.iter().all(is_over).then_some(()))
+    }
+
     // ---- act -----------------------------------------------------------------------------------
 
     /// Sends faults to nodes. An error: one of them has not carried them out.
@@ -227,12 +236,12 @@ impl Stage {
         Ok(())
     }
 
-    /// Starts all own nodes for the first time. In a given cluster it ends the faults of an earlier play, and so sees
-    /// whether the nodes accept faults.
+    /// Starts all own nodes for the first time. In a given cluster it ends the faults of an earlier play.
     pub fn open(&mut self) -> Played {
         let nodes = self.running();
         if !self.cast.is_own() {
-            return Ok(self.heal()?);
+            let is_healthy = |node: &NodeId| in_force(self.address(*node), ASK).is_some_and(|all| all.is_empty());
+            return if nodes.iter().all(is_healthy) { Ok(()) } else { Ok(self.heal()?) };
         }
         nodes.iter().try_for_each(|node| self.cast.start(*node))?;
         self.need("all nodes to answer", &|stage| stage.statuses(&nodes)).map(drop)

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
-use crate::common::{CALM, Lab, program};
+use crate::common::{CALM, Lab, TempDir, program};
 use raft_lab::event::Fact;
 use raft_lab::types::Role;
 
@@ -58,7 +58,7 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         let shown = done(&lab, &[&["fault", "1"], arguments].concat());
         let lines: Vec<_> = shown.lines().collect();
         assert!(lines[0].starts_with(&format!("node_1: {order}: ")) && lines[0].contains(what), "{shown}");
-        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {order}; look for ")), "{shown}");
+        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {order}")), "{shown}");
         lab.wait_until(order, || {
             lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {order}: "))).cloned()
         });
@@ -106,7 +106,7 @@ fn a_list_in_another_order_leads_to_the_right_nodes() {
     lab.wait_for_lines(1, "FAULT      loss 2 5%: ", 1);
     ask(&["append", "x", "--node", &leader.to_string()]);
     let cut = ask(&["partition", "1"]);
-    assert!(cut.contains("node_1 reaches only its own group: heal, cut 2 3\n"), "{cut}");
+    assert!(cut.contains("node_1 is cut off from node_2, node_3\n"), "{cut}");
     ask(&["heal"]);
     let copy = client(&lab, &["--cluster", &list, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&copy.stderr).starts_with("-- node_3's local copy"), "{copy:?}");
@@ -148,7 +148,7 @@ fn a_partition_and_its_end() {
     done(&lab, &["partition", &names(&[old])]);
     let shown = done(&lab, &["partition", &names(&small), &names(large)]);
     assert!(shown.contains("no majority: cannot commit") && shown.contains("a majority: can elect"), "{shown}");
-    assert_eq!(shown.matches("reaches only its own group: heal, cut ").count(), 5, "{shown}");
+    assert_eq!(shown.matches(" is cut off from node_").count(), 5, "{shown}");
     let new = lab.wait_until("the large part has a leader", || {
         large.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
     });
@@ -200,6 +200,7 @@ fn a_split_vote_of_two_with_two_who_only_vote() {
     assert!(events.iter().all(|event| event.role != Role::Leader), "{shown}");
     lab.wait_for_lines(1, "heal: ", 1);
     assert!(lab.lines_with(1, "heal: ").len() == 1, "everything is healed once: {shown}");
+    assert_few_faults_and_no_restart(&lab);
     lab.judge();
     let leader = lab.wait_for_leader();
     let led = format!("{leader},{}", lab.others(leader)[0]);
@@ -210,5 +211,31 @@ fn a_split_vote_of_two_with_two_who_only_vote() {
         (&led, "is the leader; name two followers"),
     ] {
         assert!(failed(&lab, &["split-vote", words], 2).contains(why));
+    }
+}
+
+fn assert_few_faults_and_no_restart(lab: &Lab) {
+    let count = |topic: &str| lab.all_events().iter().filter(|event| event.fact.topic() == topic).count();
+    assert_eq!(count("START"), lab.size(), "{}", lab.story());
+    // One is that of `Lab::elect`.
+    assert!(count("FAULT") <= 1 + 25, "{}", lab.story());
+}
+
+#[test]
+fn a_split_vote_stops_no_node_and_logs_few_faults() {
+    for size in [3, 5] {
+        let lab = Lab::start_with(size, &CALM);
+        lab.append("before");
+        done(&lab, &["split-vote"]);
+        (1..=size).for_each(|node| lab.wait_for_lines(node, "heal: ", 1));
+        assert_few_faults_and_no_restart(&lab);
+        let folder = TempDir::new();
+        let log = folder.path().join("run.log");
+        std::fs::write(&log, (1..=size).flat_map(|node| lab.marked_lines(node)).collect::<Vec<_>>().join("\n"))
+            .unwrap();
+        let report = done(&lab, &["verify", &log.display().to_string()]);
+        for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
+            assert!(report.contains(line), "{report}");
+        }
     }
 }

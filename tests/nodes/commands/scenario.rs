@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, program};
+use crate::common::{CALM, Lab, TempDir, played, program};
 
 /// Names and numbers stay: programs use them.
 const SCENARIOS: [&str; 19] = [
@@ -58,6 +58,7 @@ fn a_leader_dies_by_kill_9_and_comes_back() {
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(0), "{shown}");
     assert_eq!(shown.lines().last(), Some("PASS dead-leader"), "{shown}");
+    assert!(shown.lines().nth(1).is_some_and(|line| line.contains("On a temporary cluster")), "{shown}");
     // Its output is one screen wide, and shows real lines of the nodes.
     assert!(shown.lines().all(|line| line.chars().count() <= 170), "{shown}");
     assert!(shown.lines().any(|line| line.contains(" LEADER    STATE ")), "{shown}");
@@ -123,15 +124,33 @@ fn it_plays_on_a_cluster_that_runs() {
     let places = places.join(",");
     // After the first one node_1 leads, and the second wants it to be elected.
     let plays = ["typical-run", "dead-leader"];
-    let played = client(&[&["--cluster", &places, "scenario"], &plays[..], &TIMERS].concat(), b"");
+    let mut command = played::command(&[&places], &[&["scenario", "--live"], &plays[..], &TIMERS].concat());
+    let played = command.output().unwrap();
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(0), "{shown}\n{}", lab.story());
     assert!(shown.contains("\n2 of 2 scenarios have passed\n"), "{shown}");
-    assert!(shown.lines().next().unwrap().contains("client heal"), "{shown}");
+    assert!(shown.lines().nth(1).unwrap().contains("client heal"), "{shown}");
+    // The story's term 2 is the cluster's last one.
+    let term = lab.newest_term();
+    for real in [format!("✓ node_2 became leader in term {term}\n"), format!("told it of term {term}:")] {
+        assert!(term > 2 && shown.contains(&real), "{real} is not in\n{shown}");
+    }
+    // Only the story's own crash has restarted a node.
+    assert_eq!([1, 2, 3].map(|node| lab.lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.story());
     // Nothing stays broken, and no process has ended for good.
     lab.append("afterwards");
     lab.wait_for_equal_logs();
     lab.judge();
+}
+
+#[test]
+fn a_leader_that_cannot_step_down_is_restarted_and_the_story_says_so() {
+    let lab = Lab::start_with(3, &[CALM[0], CALM[1], ("PRE_VOTE", "off")]);
+    let leader = lab.wait_for_leader();
+    let words = ["--cluster", &lab.peers(), "scenario", "-", "--pre-vote", "off"];
+    let played = client(&[&words[..], &TIMERS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
+    assert!(played.status.success() && said(&played).contains(" is crashed now"), "{}", said(&played));
+    assert_eq!(lab.lines_with(leader, " START ").len(), 2);
 }
 
 #[test]
@@ -179,7 +198,7 @@ fn what_cannot_be_played_is_refused() {
         (
             &["scenario", "20"],
             "",
-            "unknown scenario \"20\"; expected all, a number from 1 to 19, a file, or one of typical-run",
+            "unknown scenario \"20\"; expected all, four-runs, a number from 1 to 19, a file, or one of typical-run",
         ),
         (&["scenario", "mine.txt"], "", "mine.txt: "),
         (&["scenario", "-"], "lab 3\ntimer 4", "-: line 2, \"timer 4\": expected a node, 1 to 3, got \"4\""),
@@ -191,13 +210,13 @@ fn what_cannot_be_played_is_refused() {
         ),
         (&["scenario", "-"], &"x".repeat(70_000), "standard input is too long for a story"),
         (&["scenario", "-"], "# nothing", "a story must start with a lab command, like: lab 3"),
-        (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote needs 3 nodes, but --cluster has 2"),
-        (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote needs 3 nodes, but --cluster has 2"),
+        (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote needs 3 nodes, but the cluster has 2"),
+        (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote needs 3 nodes, but the cluster has 2"),
         (&["--cluster", "a:1,b:2,c:3", "scenario", "one-of-three"], "", "one-of-three needs nodes without pre-vote"),
         (
             &["scenario", "split-vote", "--pre-vote", "off"],
             "",
-            "--pre-vote: expected on, or off together with --cluster",
+            "--pre-vote: expected on, or off together with --live or --cluster",
         ),
         (&["scenario", "split-vote", "--election-timeout-ms", "300-600"], "", "must be used together"),
     ] {

@@ -1,0 +1,59 @@
+//! A claim as an English sentence: `see 2: t7 VOTE denied node_3` is "node_2 denied its vote to node_3 in term 7".
+
+use super::{By, Claim, Word};
+use crate::text::quote;
+use crate::types::NodeId;
+
+/// The common claims without their term, and what they say. `$` is an entry or a string, and `%` a node.
+const PHRASES: [(&str, &str); 20] = [
+    ("", "logged a line"),
+    ("PRE-CAND", "became a pre-candidate"),
+    ("CANDIDATE", "became a candidate"),
+    ("LEADER", "became leader"),
+    ("LEADER STATE", "became leader"),
+    ("LEADER STATE candidate -> leader", "became leader"),
+    ("leader -> follower", "stepped down"),
+    ("STATE leader -> follower", "stepped down"),
+    ("VOTE voted %", "voted for itself"),
+    ("VOTE granted %", "voted for %"),
+    ("VOTE denied %", "denied its vote to %"),
+    ("VOTE received", "received a vote"),
+    ("HEARTBEAT received leader %", "received a heartbeat from %"),
+    ("FOLLOWER HEARTBEAT received leader %", "received a heartbeat from %"),
+    ("APPEND $", "appended $"),
+    ("REPLICATED $ %", "learned that $ is on %"),
+    ("COMMIT $", "committed $"),
+    ("TRUNCATE $", "removed $"),
+    ("TRUNCATE", "removed an entry"),
+    ("append $ ok", "got the answer ok for $"),
+];
+
+impl Claim {
+    #[doc(hidden)]
+    pub fn in_words(&self) -> String {
+        let never = if self.never { " never" } else { "" };
+        let who = match &self.by {
+            By::Judge(promise) => return format!("the lines{never} violate the property: {promise}"),
+            By::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
+            By::Nodes(nodes) => nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ") + never,
+            By::Client => format!("the client{never}"),
+        };
+        let (when, words) = match &self.words[..] {
+            [Word::Term(term), rest @ ..] => (format!(" in term {term}"), rest),
+            all => (String::new(), all),
+        };
+        let shown = words.iter().map(|word| match word {
+            Word::Entry(id) => ("$", id.to_string()),
+            Word::Text(text) => ("$", quote(text)),
+            Word::Term(term) => ("t", format!("t{term}")),
+            Word::Other(other) => (if word.kind() == "node_1" { "%" } else { other }, other.clone()),
+        });
+        let (form, shown): (Vec<&str>, Vec<String>) = shown.unzip();
+        let Some((_, phrase)) = PHRASES.iter().find(|(known, _)| *known == form.join(" ")) else {
+            return format!("{who} logged {}{when}", shown.join(" "));
+        };
+        let value = |word| form.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
+        let phrase: Vec<&str> = phrase.split(' ').map(|word| value(word).map_or(word, |at| &shown[at])).collect();
+        format!("{who} {}{when}", phrase.join(" "))
+    }
+}
