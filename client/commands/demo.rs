@@ -1,5 +1,6 @@
 //! `client demo`: waits for a leader, and appends a few strings.
 
+use std::env;
 use std::io::{self, IsTerminal};
 use std::thread;
 use std::time::Duration;
@@ -7,11 +8,14 @@ use std::time::Duration;
 use raft_lab::session::change::Change;
 use raft_lab::session::endpoints::Whom;
 use raft_lab::text::quote;
+use raft_lab::wire::client::NodeStatus;
 
 use crate::commands::append::cut_off;
 use crate::commands::log;
+use crate::reach::connection::{ATTEMPT, Connection};
 use crate::reach::leader::ClusterConnection;
 use crate::reach::writer::Writer;
+use crate::terminal::container;
 use crate::terminal::options::{Arguments, Command, Needs, Options};
 use crate::terminal::output::{Failure, print_line};
 
@@ -42,11 +46,15 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.no_words("demo")?;
     let at_start = arguments.has("--at-start");
     let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
-    wait_for_leader(options)?;
+    let places: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
+    print_line(format_args!("Waiting for a leader among {} …", places.join(", ")))?;
+    let first = leader(options)?;
+    print_line(format_args!("{} is the leader of term {}.", first.node, first.term))?;
     if at_start && let Some(line) = log::find(options, TEXTS[0])? {
         print_line(format_args!("The log already has the sample strings, starting at {line}."))?;
         let again = options.runner().client("demo");
-        return print_line(format_args!("Nothing was appended. To append them again: {again}"));
+        print_line(format_args!("Nothing was appended. To append them again: {again}"))?;
+        return finish(options);
     }
     let mut writer = Writer::new(options, Whom::Leader);
     let mut done = Vec::new();
@@ -67,12 +75,25 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     }
     print_line("The leader's log:")?;
     log::run(options, &Arguments::default())?;
-    print_line("The demo is finished.")
+    finish(options)
 }
 
-fn wait_for_leader(options: &Options) -> Result<(), Failure> {
-    let places: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
-    print_line(format_args!("Waiting for a leader among {} …", places.join(", ")))?;
-    let status = ClusterConnection::new(options, Whom::Leader).leader_status()?;
-    print_line(format_args!("{} is the leader of term {}.", status.node, status.term))
+/// Waits for a leader, without messages: at the start of a cluster it is normal that there is none.
+fn leader(options: &Options) -> Result<NodeStatus, Failure> {
+    let mut connection = ClusterConnection::new(options, Whom::Leader);
+    connection.is_quiet = true;
+    connection.leader_status()
+}
+
+/// Prints the leader, the address of the page, and what to do next.
+fn finish(options: &Options) -> Result<(), Failure> {
+    let (leader, runner) = (leader(options)?.node, options.runner());
+    print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
+    // Compose passes the ports at which it publishes the service `web`.
+    let ports = env::var("HTTP_PORTS").ok().filter(|_| container::is_here());
+    if let Some(ports) = ports.filter(|_| Connection::open("web:8080", ATTEMPT).is_ok()) {
+        print_line(format_args!("The web page: http://localhost:{}/", ports.split('-').next().unwrap_or_default()))?;
+    }
+    print_line(format_args!("To append a string, run `{}` in a second terminal.", runner.client("append hello")))?;
+    print_line(format_args!("To see an election, {}.", runner.command("stop", &[leader])))
 }

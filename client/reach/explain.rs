@@ -9,9 +9,9 @@ use raft_lab::types::{NodeId, majority};
 use crate::terminal::container::Runner;
 use crate::terminal::options::{Audience, Options};
 
-const NOWHERE: &str = "not found at any address of --cluster";
+const NOWHERE: &str = "not found at any address of the cluster";
 
-/// What the client waits for, and which nodes are stopped.
+/// What the client waits for, and which nodes are unreachable.
 pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
     let shown = |(node, address): (Option<NodeId>, &str)| node.map_or(address.to_string(), |node| node.to_string());
     let stopped: Vec<String> = stopped(route, cluster).into_iter().map(shown).collect();
@@ -27,13 +27,13 @@ pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
     };
     match &stopped[..] {
         [] => what.to_string(),
-        [node] => format!("{what}; {node} is stopped"),
-        [others @ .., last] => format!("{what}; {} and {last} are stopped", others.join(", ")),
+        [node] => format!("{what}; {node} is unreachable"),
+        [others @ .., last] => format!("{what}; {} and {last} are unreachable", others.join(", ")),
     }
 }
 
-/// The addresses at which nothing runs, each with its node. That is unknown if the user's list is not in the order of
-/// the nodes.
+/// The addresses of nodes that are probably stopped, each with its node. That is unknown if the user's list is not in
+/// the order of the nodes.
 fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str)> {
     let listed = || cluster.members().zip(&route.endpoints().all);
     let in_order = listed().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
@@ -45,7 +45,8 @@ fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>
     stopped.map(|((node, address), _)| (in_order.then_some(node), address)).collect()
 }
 
-/// The `help:` line for a cluster without a leader. It suggests starting nodes if too many are known to be stopped.
+/// The `help:` line for a cluster without a leader. It suggests starting nodes if too many seem to be stopped.
+/// They may also be running and disconnected from the network.
 pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
     let (runner, size) = (options.runner(), options.cluster.size() as usize);
     let general = "help: a majority of the nodes must be running and connected";
@@ -55,13 +56,17 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
     match (lacking, runner) {
         _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
         (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client("heal")),
-        (_, Runner::Compose) if stopped.len() == size => "help: no node is running. Run `docker compose up -d`".into(),
+        (_, Runner::Compose) if stopped.len() == size => {
+            "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
+        }
         _ if stopped.len() == size => {
-            "help: no node is running. Run `client cluster`; if it is already running, type `start N` in its terminal"
+            "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
                 .into()
         }
-        (1, _) => format!("help: no majority. Start {}: {start}", names.join(" or ")),
-        _ => format!("help: no majority. Start {lacking} of {}: {start}", names.join(", ")),
+        _ => format!(
+            "help: no majority is reachable. If {} are stopped, start {lacking} of them: {start}",
+            names.join(", ")
+        ),
     }
 }
 
@@ -88,6 +93,11 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         Audience::Terminal => ("\n  ", "\n"),
         Audience::Http => ("; ", "; "),
     };
+    // A client of the HTTP service cannot pass options.
+    let (only, timeout) = match options.audience {
+        Audience::Terminal => ("--node", "Increase --timeout"),
+        Audience::Http => ("only=node", "Try again"),
+    };
     let start = |node| options.runner().start(&[node]);
     let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
     let waiting = route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
@@ -105,17 +115,17 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
-        Whom::Anybody => ("no node answered".to_string(), format!("help: to start one, {}", start(NodeId(1)))),
-        Whom::One(node) => (format!("{node} did not answer"), format!("help: to start it, {}", start(node))),
+        Whom::Anybody => ("no node answered".to_string(), format!("help: if they are stopped, {}", start(NodeId(1)))),
+        Whom::One(node) => (format!("{node} did not answer"), format!("help: if it is stopped, {}", start(node))),
         Whom::OneAsLeader(node) => (
             format!("the request to {node} failed"),
-            "help: with --node, that node must be the leader and reach a majority; no other node was tried".to_string(),
+            format!("help: with {only}, that node must be the leader and reach a majority; no other node was tried"),
         ),
     };
     let problems: Vec<_> = relevant(route).into_iter().map(|endpoint| (endpoint, problem(route, endpoint))).collect();
     let slow = route
         .slow_disk()
-        .map(|node| format!("help: the disk of {node} is slow. Increase --timeout, or move its data to a faster disk"));
+        .map(|node| format!("help: the disk of {node} is slow. {timeout}, or move its data to a faster disk"));
     let crowded = problems.iter().find_map(|(_, problem)| problem.why.help());
     let help = crowded.or(slow.as_deref()).unwrap_or(&help);
     let tried: String = match problems.is_empty() {
@@ -203,12 +213,12 @@ mod tests {
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
             majority_help(&options, &stopped.iter().copied().map(NodeId).collect::<Vec<_>>())
         };
-        assert_eq!(help(3, &[2, 3]), "help: no majority. Start node_2 or node_3: run `docker container start node_2`");
+        assert!(help(3, &[2, 3]).ends_with("node_3 are stopped, start 1 of them: run `docker container start node_2`"));
         assert!(
             help(5, &[1, 2, 4, 5])
-                .ends_with("2 of node_1, node_2, node_4, node_5: run `docker container start node_1 node_2`")
+                .ends_with("node_5 are stopped, start 2 of them: run `docker container start node_1 node_2`")
         );
-        assert_eq!(help(3, &[1, 2, 3]), "help: no node is running. Run `docker compose up -d`");
+        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
         for stopped in [&[][..], &[3]] {
             assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
         }

@@ -88,7 +88,10 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
     }
     for whom in [&["--stale"][..], &["--node", "1"]] {
         let output = client(&lab, &[&["--timeout", "2", "log"], whom].concat());
-        played::gave_up(&output, &[&format!(": not ready: {unknown}\n"), "help: no majority. Start node_2 or node_3"]);
+        played::gave_up(
+            &output,
+            &[&format!(": not ready: {unknown}\n"), "If node_2, node_3 are stopped, start 1 of them"],
+        );
         assert_eq!(played::text(&output.stdout), "");
     }
     lab.start_node(2);

@@ -133,7 +133,7 @@ fn a_session_that_expires_after_the_string_was_sent_is_shown_honestly() {
 #[test]
 fn giving_up_says_whether_the_string_may_still_be_committed() {
     let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", "0.5", "append", "x", "y"]);
-    let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is running"];
+    let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     gave_up(&output, &parts);
     // It steps down with its refusal. Otherwise a retry could be in flight at the timeout, and may still be committed.
     let mut status = STATUS_1.to_string();
@@ -316,7 +316,7 @@ fn status_keeps_the_row_of_a_dead_node() {
 fn status_without_any_node_is_a_failure_with_its_rows() {
     let places = [nobody(), nobody()];
     let output = client(&[&places[0], &places[1]], &["status"]);
-    failed(&output, 1, &["no node answered", "\nhelp: no node is running"]);
+    failed(&output, 1, &["no node answered", "\nhelp: no node is reachable"]);
     assert_eq!(text(&output.stdout).matches("down").count(), 2);
 }
 

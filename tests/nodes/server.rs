@@ -202,6 +202,7 @@ fn without_a_majority_it_says_what_may_still_happen() {
             response.body
         );
         assert!(response.error().contains(why), "{}", response.body);
+        assert!(!response.error().contains(" --"), "an HTTP client has no options: {}", response.body);
     };
     refused(others[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
     others.iter().for_each(|node| lab.pause(*node));

@@ -124,7 +124,7 @@
       }
       case 'string': return (state) => withTrouble(ofString(line, state))(state);
       case 'truncate': return withTrouble(ofTruncate(line, tape.stateAt(pos)));
-      case 'crash': return withStatus(ofCrash(stopped(line), tape.stateAt(pos)));
+      case 'crash': return withStatus(ofCrash(line, tape.stateAt(pos)));
       case 'start': return withStatus(`${node} started.`);
       default: return (state) => withStatus(sentences.ofLine(line, state))(state);
     }

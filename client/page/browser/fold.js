@@ -237,6 +237,9 @@
   // The node that leads the newest term, if one does.
   const leader = (state) => state.nodes.filter((node) => node.up && node.role === 'LEADER').sort((a, b) => b.term - a.term)[0];
 
+  // A name that does not resolve proves no stop: the node may be running, and disconnected from the network.
+  const absence = (node) => (node.downLine?.unresolved ? 'unreachable' : 'down');
+
   // What disturbs messages from one node to another: {kind, words}, or null.
   function trouble(state, from, to) {
     const [a, b] = [state.nodes[from - 1], state.nodes[to - 1]];
@@ -277,7 +280,7 @@
     const rows = state.nodes.map((node) => {
       if (has(node, i, t)) return { id: node.id, has: true, why: '' };
       let why = 'not there yet';
-      if (!node.up) why = 'down';
+      if (!node.up) why = absence(node);
       else if (node.pausedUntil > state.at) why = 'paused';
       else if (lead && lead.id !== node.id && (trouble(state, lead.id, node.id) || {}).kind === 'cut') why = `cut off from node_${lead.id}`;
       else if (node.cells.length && end(node) >= i) why = `has another entry at ${i}`;
@@ -289,6 +292,6 @@
     return { rows, count, size, needs: Math.floor(size / 2) + 1, committed };
   }
 
-  const fold = { empty, of, apply, clone, leader, trouble, nextIndex, agreed, waiting, copies, end, cell, has, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, agreed, waiting, copies, end, cell, has, strings };
   Object.assign(Page, { fold });
 })();

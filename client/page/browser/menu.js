@@ -6,7 +6,7 @@
 
   const GROUPS = {
     story: 'Watch a story',
-    exercise: 'Exercises of the course, with five nodes',
+    exercise: 'Key/value assignment, task 1 (five nodes)',
     level: 'Solve a level',
     bug: 'Find the bug',
   };

@@ -184,7 +184,7 @@
       const stale = meaning.stale(state, node).split(',')[0].replace(/ of t\d+$/, '');
       let note = '';
       if (condition === 'unknown') note = 'not seen yet';
-      else if (condition === 'down') note = state.held ? 'down' : `down ${lasted(Math.max(0, now - node.downLine.at))}`;
+      else if (condition === 'down') note = state.held ? 'down' : `${fold.absence(node)} ${lasted(Math.max(0, now - node.downLine.at))}`;
       else if (condition === 'lost') note = 'no news';
       else if (paused) note = `paused, ${lasted(node.pausedUntil - now)} left`;
       else if (node.role === 'LEADER') note = stale || 'leads';
@@ -194,7 +194,7 @@
       write(part.note, note);
       part.note.classList.toggle('warn', Boolean(stale));
       const why = condition === 'down' ? `, ${node.downWhy}` : '';
-      const words = `node_${node.id}: ${condition === 'up' ? meaning.role(node) : condition}, term ${node.term}, ${note}${why}`;
+      const words = `node_${node.id}: ${condition === 'up' ? meaning.role(node) : condition === 'down' ? fold.absence(node) : condition}, term ${node.term}, ${note}${why}`;
       write(part.title, words);
       set(part.group, 'aria-label', words);
       this.timer(part, node, now, condition);

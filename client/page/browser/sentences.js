@@ -58,8 +58,10 @@
   function trouble(state) {
     const size = state.size || state.nodes.length;
     const up = state.nodes.filter((node) => node.up);
-    if (up.length === 0) return 'No node runs.';
-    if (up.length <= size / 2) return `Only ${up.length} of ${size} nodes ${up.length > 1 ? 'run' : 'runs'}: no majority, so no election and no commit can succeed.`;
+    const mayRun = state.nodes.some((node) => !node.up && fold.absence(node) !== 'down');
+    const [runs, run] = mayRun ? ['is reachable', 'are reachable'] : ['runs', 'run'];
+    if (up.length === 0) return `No node ${runs}.`;
+    if (up.length <= size / 2) return `Only ${up.length} of ${size} nodes ${up.length > 1 ? run : runs}: no majority, so no election and no commit can succeed.`;
     const lead = fold.leader(state);
     const reachesMajority = (/** @type {Node} */ from) => up.filter((node) => node === from || !isCut(state, from, node)).length > size / 2;
     if (lead) return reachesMajority(lead) ? '' : `node_${lead.id} still acts as the leader, but it cannot reach a majority.`;
@@ -86,11 +88,17 @@
     return (line.kind === 'webLost' || line.kind === 'peer') && line.down ? line.peer : 0;
   }
 
+  /** @param {Line} line that says that a node has stopped, or seems to */
+  const fate = (line) => (line.unresolved ? 'became unreachable' : 'stopped');
+
   /**
-   * @param {number} id the node that stops
+   * @param {Line} line that says that a node has stopped, or seems to
    * @param {State} before the state before that
    */
-  const ofCrash = (id, before) => (fold.leader(before)?.id === id ? `The leader, node_${id}, stopped.` : `node_${id} stopped.`);
+  function ofCrash(line, before) {
+    const id = stopped(line);
+    return `${fold.leader(before)?.id === id ? `The leader, node_${id},` : `node_${id}`} ${fate(line)}.`;
+  }
 
   /** @param {Line} line */
   const isPause = (line) => line.kind === 'fault' && line.does === 'pause' && line.by > 0;
@@ -158,7 +166,7 @@
   function ofLine(line, state, nodes = [line.node]) {
     if (line.kind === 'send') return client(line);
     if (isNetworkFault(line)) return network(state);
-    if (stopped(line) && line.kind !== 'peer') return `node_${stopped(line)} stopped.`;
+    if (stopped(line) && line.kind !== 'peer') return `node_${stopped(line)} ${fate(line)}.`;
     const words = line.node && did(line);
     if (words && line.kind === 'voteSelf' && nodes.length > 1) return `${names(nodes)} started elections in term ${line.term}. Each voted for itself.`;
     if (words) return `${names(nodes)} ${words}.`;

@@ -54,7 +54,7 @@
       const id = stopped(line);
       if (!id) return [line];
       const before = tape.stateAt(tape.posOf(line));
-      return before.nodes[id - 1].up ? [{ line, words: ofCrash(id, before) }] : [];
+      return before.nodes[id - 1].up ? [{ line, words: ofCrash(line, before) }] : [];
     }).slice(-MAX_CHANGES);
   }
 
@@ -185,7 +185,7 @@
       return [
         ...changes(tape, [line]), ...lost,
         wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The others get no more heartbeats, so their election timers run down.' },
-        { line: end, words: sentences.trouble(state) || `${sentences.status(state)} The nodes that run are still a majority.` },
+        { line: end, words: sentences.trouble(state) || `${sentences.status(state)} The other nodes are still a majority.` },
       ];
     },
 

@@ -22,7 +22,10 @@ fn what_it_counts_is_in_the_log_and_its_history_has_each_operation() {
     let words = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
     let output = bench(&lab.peers(), &words);
     let (out, err) = (text(&output.stdout), text(&output.stderr));
-    assert!(err.starts_with("4 clients append strings of 100 bytes to the log"), "{err}");
+    assert!(
+        err.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
+        "{err}"
+    );
     // They take less than the warm-up of a run without --count.
     assert!(out.starts_with("writes        400  ") && out.contains("errors          0\n"), "{out}{err}");
     let log = lab.wait_for_equal_logs();

@@ -3,6 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
+use std::time::{Duration, Instant};
 
 use crate::common::installed::skipped;
 use crate::common::played::*;
@@ -162,15 +163,59 @@ fn waiting_is_said_and_what_an_end_would_mean() {
 }
 
 #[test]
+fn a_healthy_start_shows_no_problem() {
+    let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    (1..=3).for_each(|node| lab.start_node(node));
+    let (peers, start) = (lab.peers(), |words| {
+        command(&[&lab.peers()], words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    });
+    (1..=3).for_each(|node| lab.wait_for_lines(node, " connected: ", 2));
+    let status = client(&[&peers], &["status"]);
+    let below: Vec<&str> = text(&status.stdout).lines().skip(4).collect();
+    assert!(matches!(below[..], [line] if line.starts_with("The first election has not happened yet")), "{below:?}");
+
+    let (demo, mut append) = (start(&["demo", "--pause=0"]), start(&["append", "x"]));
+    let mut waiting = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(waiting.next().unwrap(), "client: no leader yet (timeout 30 s)");
+    lab.elect();
+    assert!(append.wait().unwrap().success());
+    let demo = demo.wait_with_output().unwrap();
+    let (shown, leader) = (text(&demo.stdout), lab.wait_for_leader());
+    assert_eq!(text(&demo.stderr), "");
+    assert!(shown.contains(&format!("The leader is node_{leader}.\n")) && shown.contains(" append hello`"), "{shown}");
+    assert!(shown.ends_with(&format!("type `stop {leader}` in the terminal of `client cluster`.\n")), "{shown}");
+}
+
+/// The follower names the leader after a long wait, and the leader answers at once.
+#[test]
+fn a_leader_that_answers_at_once_is_not_called_silent() {
+    let elected = Instant::now() + Duration::from_millis(2500);
+    let follower = Played::new(move |_| match Instant::now() < elected {
+        true => say(&STATUS_2.replace("leader=node_1", "leader=none")),
+        false => say(STATUS_2),
+    });
+    let leader = Played::new(move |line| match line {
+        "session" => Reply::Say(SESSION.to_string()),
+        "status" if Instant::now() < elected => {
+            say(&STATUS_1.replace("role=leader", "role=candidate").replace("leader=node_1", "leader=none"))
+        }
+        "status" => say(STATUS_1),
+        _ => say("ok 2@1"),
+    });
+    let output = client(&[&leader.address, &follower.address], &["append", "x"]);
+    assert!(output.status.success() && !text(&output.stderr).contains("no answer yet"), "{output:?}");
+}
+
+#[test]
 fn a_client_that_waits_names_the_stopped_nodes() {
     let first =
         Played::new(|_| say(&STATUS_1.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none")));
     let dead = [nobody(), nobody()];
     let why = |places: &[&str]| text(&client(places, &["--timeout", "3", "append", "x"]).stderr).to_string();
     let in_order = why(&[&first.address, &dead[0], &dead[1]]);
-    assert!(in_order.contains("client: no leader yet; node_2 and node_3 are stopped"), "{in_order}");
+    assert!(in_order.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order}");
     let swapped = why(&[&dead[0], &first.address]);
-    assert!(swapped.contains(&format!("client: no leader yet; {} is stopped", dead[0])), "{swapped}");
+    assert!(swapped.contains(&format!("client: no leader yet; {} is unreachable", dead[0])), "{swapped}");
 }
 
 #[test]

@@ -168,7 +168,7 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     gave_up(&gone, &["did not answer within 0.5 s"]);
     let alone =
         client(&[places[0], &places[0].replace("127.0.0.1", "127.0.0.2")], &["--timeout=0.5", "keys", "--stale"]);
-    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: to start one"]);
+    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: if they are stopped"]);
 }
 
 #[test]
@@ -295,7 +295,7 @@ fn an_input_that_was_cut_off_goes_on_where_the_log_ends() {
         text(&log.stdout).lines().skip(436).map(|line| format!("ok {line}\n")).collect::<String>()
     );
     assert_eq!(client(&[&peers], &["log"]).stdout, log.stdout);
-    assert!((1..=3).any(|node| lab.lines_with(node, "CLIENT     append ").iter().any(|line| line.contains(" again"))));
+    (1..=3).for_each(|node| lab.wait_for_lines(node, " is skipped: a retry, already applied as ", 64));
     let never = client(&[&peers], &["append", "--resume", "17-x", "-"]);
     failed(&never, 2, &["--resume: expected the session that append - printed", "\"17-x\""]);
 }

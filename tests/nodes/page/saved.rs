@@ -187,3 +187,23 @@ fn a_run_of_five_nodes_fits_a_laptop_and_its_lines_are_shown_and_explained_as_th
     );
     is_clean(&browser);
 }
+
+#[test]
+#[ignore = "long"]
+fn a_node_whose_name_does_not_resolve_is_unreachable_and_may_be_running() {
+    let Some(browser) = Browser::start() else { return };
+    let folder = TempDir::new();
+    let start = |node| format!("12:00:00.000 node_{node} t0  FOLLOWER  START      node_{node} of 3, x, new disk\n");
+    let offline = "12:00:01.000 node_1 t0  FOLLOWER  PEER       node_2 offline: 10.0.0.2:1: connection refused\n\
+                   12:00:02.000 node_1 t0  FOLLOWER  PEER       node_3 offline: node_3:1: its name does not resolve\n";
+    let log = folder.path().join("run.log");
+    fs::write(&log, [1, 2, 3].map(start).concat() + offline).unwrap();
+    let (_replay, url) = Client::replay(&log);
+    browser.open(&url);
+    browser.wait("Page.run.tape.lines.some(line => line.peer === 3)");
+    browser.run("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");
+    let notes = "[...document.querySelectorAll('.node')].map(node => node.textContent).join('|')";
+    browser.wait(&format!("/node_2[^|]*down 1.*node_3[^|]*unreachable/.test({notes})"));
+    let trouble = browser.value("Page.sentences.trouble(Page.run.tape.head)");
+    assert!(trouble.starts_with("Only 1 of 3 nodes is reachable"), "{trouble}");
+}
