@@ -4,200 +4,17 @@
 //! take turns, with fresh volumes, under their own project name, and with short timers. The stories of a cluster follow
 //! each other. Each wait is for an event, with a limit that only a broken cluster reaches.
 
-use std::env;
+mod lab;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::process::{Command, Stdio};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-const PROJECT: &str = "raft-lab-test";
-const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
-const FIVE: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
-/// The port for HTTP, so that a program of this machine at 8080 does no harm.
-const HTTP: u16 = 28_080;
-const LIMIT: Duration = Duration::from_secs(90);
-
-static TURN: Mutex<()> = Mutex::new(());
-
-/// A fresh cluster; at the end it is removed with its volumes.
-struct Lab {
-    _turn: MutexGuard<'static, ()>,
-}
-
-/// One node's row in `client status --json`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Row {
-    node: String,
-    role: String,
-    term: String,
-    applied: String,
-}
-
-fn output(command: &mut Command) -> Output {
-    command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
-}
-
-/// What a person types in a folder of the project.
-fn in_shell(command: &str, folder: &str) -> Output {
-    output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)))
-}
-
-/// Standard output of a command that must succeed.
-fn said(command: &mut Command) -> String {
-    let output = output(command);
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{command:?}\n{text}\n{}", String::from_utf8_lossy(&output.stderr));
-    text
-}
-
-fn docker(arguments: &[&str]) -> String {
-    said(Command::new("docker").args(arguments))
-}
-
-/// `docker compose` in this package's folder; `COMPOSE=docker-compose` is the older program.
-fn compose(arguments: &[&str]) -> Command {
-    compose_of(3, arguments)
-}
-
-/// The same for this many nodes.
-fn compose_of(size: usize, arguments: &[&str]) -> Command {
-    let words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
-    let mut words = words.split(' ');
-    let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words);
-    command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-p", PROJECT]);
-    if size > 3 {
-        command.args(["--profile", "five"]);
-    }
-    command.args(arguments).env("CLUSTER_SIZE", size.to_string());
-    command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
-    command.env("HTTP_PORTS", format!("{HTTP}-{}", HTTP + 2));
-    command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP + 3, HTTP + 4));
-    command
-}
-
-/// Builds the image, once, with the builder of `.ci/run`: so its steps are done.
-fn build() {
-    static BUILT: OnceLock<()> = OnceLock::new();
-    BUILT.get_or_init(|| _ = said(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
-}
-
-/// Waits until `look` finds something.
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        if started.elapsed() > LIMIT {
-            let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
-            panic!("{what}: not within {LIMIT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
-        }
-        thread::sleep(Duration::from_millis(250));
-    }
-}
-
-impl Lab {
-    fn start_of(nodes: &'static [&'static str]) -> Lab {
-        let turn = TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let project = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
-        for line in docker(&["ps", "-a", "--format", project]).lines() {
-            let (name, owner) = line.split_once(' ').unwrap_or((line, ""));
-            assert!(
-                owner == PROJECT || !FIVE.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
-                "a container {name} is there already: end that cluster first (docker compose down)"
-            );
-        }
-        said(&mut compose_of(5, &["down", "-v"]));
-        build();
-        let lab = Lab { _turn: turn };
-        said(&mut compose_of(nodes.len(), &["up", "-d"]));
-        lab
-    }
-
-    /// `docker exec lab client …`
-    fn client(&self, arguments: &[&str]) -> String {
-        docker(&[&["exec", "lab", "client"], arguments].concat())
-    }
-
-    /// Waits until the demonstration of `up` has ended. Returns its exit code.
-    fn demo_ended(&self) -> String {
-        until("the demonstration ends", || {
-            let state = docker(&["inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", "client"]);
-            state.trim().strip_prefix("exited ").map(str::to_string)
-        })
-    }
-
-    /// The rows of the answering nodes, asked from inside `node`.
-    fn status(&self, node: &str) -> Vec<Row> {
-        let asked = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
-        let text = String::from_utf8_lossy(&asked.stdout).into_owned();
-        let rows = text.split('{').filter(|row| row.contains("\"up\":true"));
-        let value = |row: &str, name: &str| {
-            let (_, rest) = row.split_once(&format!("\"{name}\":")).unwrap_or_else(|| panic!("no {name} in {text}"));
-            rest.split([',', '}']).next().unwrap_or_default().trim_matches('"').to_string()
-        };
-        rows.map(|row| Row {
-            node: value(row, "node"),
-            role: value(row, "role"),
-            term: value(row, "term"),
-            applied: value(row, "last_applied"),
-        })
-        .collect()
-    }
-
-    /// Waits until these nodes are one leader and its followers, in one term and with the same list. Returns the
-    /// leader.
-    fn settled(&self, nodes: &[&str]) -> Row {
-        until(&format!("{nodes:?} have a leader and the same list"), || {
-            let rows = self.status(nodes[0]);
-            let leader = rows.iter().find(|row| row.role == "leader")?;
-            let agree = rows.iter().all(|row| {
-                (row.node == leader.node || row.role == "follower")
-                    && row.term == leader.term
-                    && row.applied == leader.applied
-            });
-            (agree && rows.len() == nodes.len()).then(|| leader.clone())
-        })
-    }
-
-    /// The list of one node, whatever its role.
-    fn log(&self, node: &str) -> String {
-        docker(&["exec", node, "client", "log", "--node", &node["node_".len()..]])
-    }
-
-    /// All these nodes have the same list, and each of these strings is in it once.
-    fn all_have(&self, nodes: &[&str], texts: &[&str]) {
-        self.settled(nodes);
-        let list = self.log(nodes[0]);
-        for node in nodes {
-            assert_eq!(self.log(node), list, "{node} and {} differ", nodes[0]);
-        }
-        for text in texts {
-            assert_eq!(list.matches(&format!("{text:?}")).count(), 1, "{text} is not once in\n{list}");
-        }
-    }
-
-    /// Stops a container and checks that it obeyed the signal (143) and was not killed after 10 s (137).
-    fn stop(&self, node: &str) {
-        docker(&["container", "stop", node]);
-        assert_eq!(docker(&["inspect", "-f", "{{.State.ExitCode}}", node]).trim(), "143", "{node} ignored SIGTERM");
-    }
-}
-
-impl Drop for Lab {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            let logs = output(&mut compose(&["logs", "--no-color", "--tail=40"]));
-            eprintln!("{}", String::from_utf8_lossy(&logs.stdout));
-        }
-        let _ = compose_of(5, &["down", "-v"]).output();
-    }
-}
+use lab::{FIVE, HTTP, LIMIT, Lab, NODES, build, compose, compose_of, docker, in_shell, output, said, until};
 
 /// The nodes other than `node`.
 fn others(node: &str) -> Vec<&'static str> {
@@ -218,7 +35,51 @@ fn play(nodes: &'static [&'static str], stories: &[fn(&Lab)]) {
 #[test]
 #[ignore = "needs Docker: .ci/run runs it"]
 fn the_labs_runs() {
-    play(&NODES, &[typical_run, dead_follower, dead_leader]);
+    let lab = Lab::start_of(&NODES);
+    assert_eq!(lab.demo_ended(), "0");
+    typical_run(&lab);
+    // The terminal of `up`. It ends with the cluster.
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
+    let mut up = compose(&["up", "--no-color"]).stdout(fs::File::create(&path).unwrap()).spawn().unwrap();
+    let shown = |parts: &[&str]| {
+        let text = fs::read_to_string(&path).unwrap_or_default();
+        text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
+    };
+    until("`up` shows the demo", || (shown(&["client", "exited"]) > 0).then_some(()));
+    for story in [dead_leader, dead_leader, dead_follower] {
+        story(&lab);
+        let leader = lab.settled(&NODES);
+        let beat = format!("received from leader {}", leader.node);
+        for node in others(&leader.node) {
+            let follows = [&*format!(" {node} t{} ", leader.term), &beat];
+            let before = shown(&follows);
+            until(&format!("`up` shows that {node} follows"), || (shown(&follows) > before).then_some(()));
+        }
+    }
+    assert!(shown(&[" START ", "log through"]) >= 3, "`up` shows each restart");
+    let is_compose_1 = said(&mut compose(&["version", "--short"])).starts_with("1.");
+    assert_eq!(shown(&["lab ", " HEARTBEAT "]) == 0, is_compose_1, "Compose 1 needs no repeated lines");
+    verified(&said(&mut compose_of(5, &["logs", "--no-color"])), &["typical run", "dead leader", "dead follower"]);
+    // Without its command and without any node, `lab` is still there.
+    docker(&[&["container", "stop"], &NODES[..]].concat());
+    let kill = "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
+    docker(&["exec", "lab", "bash", "-c", kill]);
+    lab.client(&["--version"]);
+    drop(lab);
+    up.wait().unwrap();
+}
+
+/// The saved log output passes README's command, and contains these runs.
+fn verified(log: &str, runs: &[&str]) {
+    let folder = env!("CARGO_TARGET_TMPDIR");
+    fs::write(Path::new(folder).join("run.log"), log).unwrap_or_else(|error| panic!("{error}"));
+    let command = include_str!("../../README.md").lines().find(|line| line.ends_with(" client verify run.log"));
+    let verified = in_shell(command.expect("README checks a saved log"), folder);
+    let report = String::from_utf8_lossy(&verified.stdout);
+    assert!(verified.status.success(), "{report}\n{verified:?}");
+    for run in runs {
+        assert!(report.contains(&format!("\nseen      {run}: ")), "no {run} in\n{report}");
+    }
 }
 
 #[test]
@@ -235,7 +96,7 @@ fn three_nodes() {
             a_wiped_volume_is_readmitted,
             a_taken_port_costs_the_web_service_alone,
             down_keeps_the_log_and_down_v_does_not,
-            the_homework_in_two_commands,
+            the_four_runs_of_readme,
         ],
     );
 }
@@ -269,7 +130,7 @@ server.serve_forever()
     let written = written.and_then(|()| write("broken.py", node("True")));
     written.unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
 
-    let page = include_str!("../client/teachers.md");
+    let page = include_str!("../../client/teachers.md");
     let commands: Vec<_> =
         page.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect();
     let [image, anywhere, linux] = commands[..] else { panic!("{commands:?}") };
@@ -289,7 +150,7 @@ server.serve_forever()
     // What shows a FAIL is a command of the manual, with a story.
     let see = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = see.unwrap_or_else(|| panic!("{report}"));
-    assert!(include_str!("../client/exam.md").contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
+    assert!(include_str!("../../client/exam.md").contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
     // Its Python holds a node, too.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
@@ -345,6 +206,9 @@ fn typical_run(lab: &Lab) {
     let first_answer = demo.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
     assert!(first_answer.starts_with("ok 2@"), "{demo}");
     let leader = lab.settled(&NODES);
+    let end = format!("The leader is {0}.\nThe web page: http://localhost:{HTTP}/\n", leader.node);
+    assert!(demo.contains(&end) && demo.ends_with(&format!("container stop {}`.\n", leader.node)), "{demo}");
+    assert!(output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(), "a healthy start is quiet");
     let logs = said(&mut compose(&["logs", "--no-color"]));
     for topic in ["START", "STATE", "VOTE", "HEARTBEAT", "APPEND", "REPLICATED", "COMMIT"] {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
@@ -372,12 +236,13 @@ fn dead_leader(lab: &Lab) {
     lab.stop(&old.node);
     let rest = others(&old.node);
     // The name of the stopped container no longer resolves: that must harm neither client nor nodes.
-    let during = lab.client(&["append", "during the outage"]);
+    let text = format!("after term {}", old.term);
+    let during = lab.client(&["append", &text]);
     assert!(during.starts_with("ok "), "{during}");
     let new = lab.settled(&rest);
     assert!(new.node != old.node && new.term != old.term, "{old:?} then {new:?}");
     docker(&["container", "start", &old.node]);
-    lab.all_have(&NODES, &["SET 5", "during the outage"]);
+    lab.all_have(&NODES, &["SET 5", &text]);
     assert_eq!(lab.settled(&NODES).node, new.node, "the revived node follows");
 }
 
@@ -398,7 +263,7 @@ fn two_of_three_return_with_other_addresses(lab: &Lab) {
     // One of three can commit nothing, says so and does not claim success.
     let alone = output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
     assert_eq!(alone.status.code(), Some(1), "{alone:?}");
-    assert!(String::from_utf8_lossy(&alone.stderr).contains("; node_1 and node_2 are stopped"), "{alone:?}");
+    assert!(String::from_utf8_lossy(&alone.stderr).contains("; node_1 and node_2 are unreachable"), "{alone:?}");
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(lab.client(&["append", "together"]).starts_with("ok "));
@@ -507,7 +372,7 @@ fn the_first_day(lab: &Lab) {
     assert!(judged && matches!(fed, Some(Ok(()))), "{verdict:?}");
 }
 
-/// The course's experiment: the gateway reaches all nodes, so a write goes to only one node.
+/// The partition of client/http.md: the gateway reaches all nodes, so a write goes to only one node.
 fn a_partition_through_http(lab: &Lab) {
     let leader = lab.settled(&FIVE).node;
     let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
@@ -553,7 +418,8 @@ fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
 /// With the commands of client/data.md: first only the file `committed` is deleted, then all files.
 fn a_wiped_volume_is_readmitted(lab: &Lab) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
-        let (_, section) = include_str!("../client/data.md").split_once(heading).expect("a heading of client/data.md");
+        let (_, section) =
+            include_str!("../../client/data.md").split_once(heading).expect("a heading of client/data.md");
         let (_, commands) = section.split_once("```\ndocker container stop node_3\n").expect("it stops the node");
         lab.all_have(&NODES, &["SET 5"]);
         lab.stop("node_3");
@@ -565,20 +431,28 @@ fn a_wiped_volume_is_readmitted(lab: &Lab) {
 }
 
 /// With the commands of README. The nodes have other timers here, and `scenario` must be told.
-fn the_homework_in_two_commands(_: &Lab) {
+fn the_four_runs_of_readme(_: &Lab) {
     said(&mut compose(&["up", "-d", "lab"]));
-    let readme = include_str!("../README.md");
-    let play = readme.lines().find(|line| line.contains(" scenario typical-run ")).expect("README plays the four runs");
+    let readme = include_str!("../../README.md");
+    let play = readme.lines().find(|line| line.ends_with(" four-runs")).expect("README plays the four runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
     let played = in_shell(&format!("{} {timers}", play.replace(" -it ", " ")), "");
     assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
-    let save = "docker compose logs --no-color > run.log";
+    let save = "docker compose --profile five logs --no-color > run.log";
     assert!(readme.contains(&format!("{play}\n{save}\n")));
-    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("run.log");
-    fs::write(&log, said(&mut compose(&["logs", "--no-color"]))).unwrap_or_else(|error| panic!("{error}"));
-    let verified = in_shell(&format!("docker exec -i lab client verify - < '{}'", log.display()), "");
-    let report = String::from_utf8_lossy(&verified.stdout);
-    assert!(verified.status.success() && report.contains("The lab's checklist"), "{verified:?}");
+    // Without colour codes, as client/verify.md has it.
+    let filter = include_str!("../../client/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
+    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
+    fs::write(&log, said(&mut compose_of(5, &["logs", "--no-color"]))).unwrap_or_else(|error| panic!("{error}"));
+    let filter = filter.expect("a filter").1.replace("> run.log", "< colours.log");
+    let plain = String::from_utf8(in_shell(&format!("docker exec {filter}"), env!("CARGO_TARGET_TMPDIR")).stdout);
+    let plain = plain.unwrap_or_else(|error| panic!("{error}"));
+    assert!(!plain.contains('\x1b'));
+    verified(&plain, &["typical run", "split vote", "dead leader", "dead follower"]);
+    // With the command of client/log.md.
+    let columns = include_str!("../../client/log.md").lines().find(|line| line.starts_with("docker "));
+    let page = in_shell(columns.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
+    assert!(page.status.success(), "{page:?}");
 }
 
 fn the_image(_: &Lab) {
@@ -593,6 +467,6 @@ fn the_image(_: &Lab) {
     let why = String::from_utf8_lossy(&in_shell(other, "").stderr).into_owned();
     assert!(why.contains("127.0.0.1:26001: no `client cluster` is running"), "{why}");
     // Neither the health check nor `status` is an event of the node.
-    let logs = docker(&["logs", "node_2"]);
+    let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");
 }

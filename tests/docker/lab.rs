@@ -1,0 +1,193 @@
+//! Starts the cluster with Compose, and runs commands against it.
+
+use std::env;
+use std::path::Path;
+use std::process::{Command, Output};
+use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const PROJECT: &str = "raft-lab-test";
+pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
+pub const FIVE: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
+/// The port for HTTP, so that a program of this machine at 8080 does no harm.
+pub const HTTP: u16 = 28_080;
+pub const LIMIT: Duration = Duration::from_secs(90);
+
+static TURN: Mutex<()> = Mutex::new(());
+
+/// A fresh cluster; at the end it is removed with its volumes.
+pub struct Lab {
+    _turn: MutexGuard<'static, ()>,
+}
+
+/// One node's row in `client status --json`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Row {
+    pub node: String,
+    pub role: String,
+    pub term: String,
+    pub applied: String,
+}
+
+pub fn output(command: &mut Command) -> Output {
+    command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
+}
+
+/// What a person types in a folder of the project.
+pub fn in_shell(command: &str, folder: &str) -> Output {
+    output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)))
+}
+
+/// Standard output of a command that must succeed.
+pub fn said(command: &mut Command) -> String {
+    let output = output(command);
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{command:?}\n{text}\n{}", String::from_utf8_lossy(&output.stderr));
+    text
+}
+
+pub fn docker(arguments: &[&str]) -> String {
+    said(Command::new("docker").args(arguments))
+}
+
+/// `docker compose` in this package's folder; `COMPOSE=docker-compose` is the older program.
+pub fn compose(arguments: &[&str]) -> Command {
+    compose_of(3, arguments)
+}
+
+/// The same for this many nodes.
+pub fn compose_of(size: usize, arguments: &[&str]) -> Command {
+    let words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
+    let mut words = words.split(' ');
+    let mut command = Command::new(words.next().unwrap_or_default());
+    command.args(words);
+    command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-p", PROJECT]);
+    if size > 3 {
+        command.args(["--profile", "five"]);
+    }
+    command.args(arguments).env("CLUSTER_SIZE", size.to_string());
+    command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
+    command.env("HTTP_PORTS", format!("{HTTP}-{}", HTTP + 2));
+    command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP + 3, HTTP + 4));
+    command
+}
+
+/// Builds the image, once, with the builder of `.ci/run`: so its steps are done.
+pub fn build() {
+    static BUILT: OnceLock<()> = OnceLock::new();
+    BUILT.get_or_init(|| _ = said(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
+}
+
+/// Waits until `look` finds something.
+pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(found) = look() {
+            return found;
+        }
+        if started.elapsed() > LIMIT {
+            let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
+            panic!("{what}: not within {LIMIT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
+        }
+        thread::sleep(Duration::from_millis(250));
+    }
+}
+
+impl Lab {
+    pub fn start_of(nodes: &'static [&'static str]) -> Lab {
+        let turn = TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let project = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
+        for line in docker(&["ps", "-a", "--format", project]).lines() {
+            let (name, owner) = line.split_once(' ').unwrap_or((line, ""));
+            assert!(
+                owner == PROJECT || !FIVE.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
+                "a container {name} is there already: end that cluster first (docker compose down)"
+            );
+        }
+        said(&mut compose_of(5, &["down", "-v"]));
+        build();
+        let lab = Lab { _turn: turn };
+        said(&mut compose_of(nodes.len(), &["up", "-d"]));
+        lab
+    }
+
+    /// `docker exec lab client …`
+    pub fn client(&self, arguments: &[&str]) -> String {
+        docker(&[&["exec", "lab", "client"], arguments].concat())
+    }
+
+    /// Waits until the demonstration of `up` has ended. Returns its exit code.
+    pub fn demo_ended(&self) -> String {
+        until("the demonstration ends", || {
+            let state = docker(&["inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", "client"]);
+            state.trim().strip_prefix("exited ").map(str::to_string)
+        })
+    }
+
+    /// The rows of the answering nodes, asked from inside `node`.
+    pub fn status(&self, node: &str) -> Vec<Row> {
+        let asked = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
+        let text = String::from_utf8_lossy(&asked.stdout).into_owned();
+        let rows = text.split('{').filter(|row| row.contains("\"up\":true"));
+        let value = |row: &str, name: &str| {
+            let (_, rest) = row.split_once(&format!("\"{name}\":")).unwrap_or_else(|| panic!("no {name} in {text}"));
+            rest.split([',', '}']).next().unwrap_or_default().trim_matches('"').to_string()
+        };
+        rows.map(|row| Row {
+            node: value(row, "node"),
+            role: value(row, "role"),
+            term: value(row, "term"),
+            applied: value(row, "last_applied"),
+        })
+        .collect()
+    }
+
+    /// Waits until these nodes are one leader and its followers, in one term and with the same list. Returns the
+    /// leader.
+    pub fn settled(&self, nodes: &[&str]) -> Row {
+        until(&format!("{nodes:?} have a leader and the same list"), || {
+            let rows = self.status(nodes[0]);
+            let leader = rows.iter().find(|row| row.role == "leader")?;
+            let agree = rows.iter().all(|row| {
+                (row.node == leader.node || row.role == "follower")
+                    && row.term == leader.term
+                    && row.applied == leader.applied
+            });
+            (agree && rows.len() == nodes.len()).then(|| leader.clone())
+        })
+    }
+
+    /// The list of one node, whatever its role.
+    pub fn log(&self, node: &str) -> String {
+        docker(&["exec", node, "client", "log", "--node", &node["node_".len()..]])
+    }
+
+    /// All these nodes have the same list, and each of these strings is in it once.
+    pub fn all_have(&self, nodes: &[&str], texts: &[&str]) {
+        self.settled(nodes);
+        let list = self.log(nodes[0]);
+        for node in nodes {
+            assert_eq!(self.log(node), list, "{node} and {} differ", nodes[0]);
+        }
+        for text in texts {
+            assert_eq!(list.matches(&format!("{text:?}")).count(), 1, "{text} is not once in\n{list}");
+        }
+    }
+
+    /// Stops a container and checks that it obeyed the signal (143) and was not killed after 10 s (137).
+    pub fn stop(&self, node: &str) {
+        docker(&["container", "stop", node]);
+        assert_eq!(docker(&["inspect", "-f", "{{.State.ExitCode}}", node]).trim(), "143", "{node} ignored SIGTERM");
+    }
+}
+
+impl Drop for Lab {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            let logs = output(&mut compose(&["logs", "--no-color", "--tail=40"]));
+            eprintln!("{}", String::from_utf8_lossy(&logs.stdout));
+        }
+        let _ = compose_of(5, &["down", "-v"]).output();
+    }
+}
