@@ -4,6 +4,7 @@ use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
+use raft_lab::text::listed;
 use raft_lab::types::{NodeId, majority};
 
 use crate::terminal::container::Runner;
@@ -25,23 +26,23 @@ pub fn waiting<C>(route: &Route<C>, cluster: &Cluster) -> String {
         _ if stopped.is_empty() && route.endpoints().all.iter().any(names_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
-    match &stopped[..] {
-        [] => what.to_string(),
-        [node] => format!("{what}; {node} is unreachable"),
-        [others @ .., last] => format!("{what}; {} and {last} are unreachable", others.join(", ")),
+    match stopped.len() {
+        0 => what.to_string(),
+        1 => format!("{what}; {} is unreachable", stopped[0]),
+        _ => format!("{what}; {} are unreachable", listed(&stopped)),
     }
 }
 
 /// The addresses of nodes that are probably stopped, each with its node. That is unknown if the user's list is not in
 /// the order of the nodes.
 fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str)> {
-    let listed = || cluster.members().zip(&route.endpoints().all);
-    let in_order = listed().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
+    let members = || cluster.members().zip(&route.endpoints().all);
+    let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
     let is_stopped = |endpoint: &Endpoint<C>| {
         let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
         !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
     };
-    let stopped = listed().filter(|(_, endpoint)| is_stopped(endpoint));
+    let stopped = members().filter(|(_, endpoint)| is_stopped(endpoint));
     stopped.map(|((node, address), _)| (in_order.then_some(node), address)).collect()
 }
 
@@ -52,7 +53,6 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
     let general = "help: a majority of the nodes must be running and connected";
     let lacking = majority(size).saturating_sub(size - stopped.len());
     let start = runner.start(&stopped[..lacking]);
-    let names: Vec<String> = stopped.iter().map(NodeId::to_string).collect();
     match (lacking, runner) {
         _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
         (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client("heal")),
@@ -63,10 +63,7 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
             "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
                 .into()
         }
-        _ => format!(
-            "help: no majority is reachable. If {} are stopped, start {lacking} of them: {start}",
-            names.join(", ")
-        ),
+        _ => format!("help: no majority is reachable. If {} are stopped, {start}", listed(stopped)),
     }
 }
 
@@ -115,7 +112,10 @@ pub fn gave_up<C>(route: &Route<C>, options: &Options) -> String {
         Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
-        Whom::Anybody => ("no node answered".to_string(), format!("help: if they are stopped, {}", start(NodeId(1)))),
+        Whom::Anybody => (
+            "no node answered".to_string(),
+            format!("help: one node is enough. If all are stopped, {}", start(NodeId(1))),
+        ),
         Whom::One(node) => (format!("{node} did not answer"), format!("help: if it is stopped, {}", start(node))),
         Whom::OneAsLeader(node) => (
             format!("the request to {node} failed"),
@@ -213,10 +213,10 @@ mod tests {
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
             majority_help(&options, &stopped.iter().copied().map(NodeId).collect::<Vec<_>>())
         };
-        assert!(help(3, &[2, 3]).ends_with("node_3 are stopped, start 1 of them: run `docker container start node_2`"));
+        assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
         assert!(
             help(5, &[1, 2, 4, 5])
-                .ends_with("node_5 are stopped, start 2 of them: run `docker container start node_1 node_2`")
+                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2`")
         );
         assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
         for stopped in [&[][..], &[3]] {

@@ -1,14 +1,13 @@
 //! A claim as an English sentence: `see 2: t7 VOTE denied node_3` is "node_2 denied its vote to node_3 in term 7".
 
 use super::{By, Claim, Word};
-use crate::text::quote;
-use crate::types::NodeId;
+use crate::text::{listed, quote};
 
 /// The common claims without their term, and what they say. `$` is an entry or a string, and `%` a node.
 const PHRASES: [(&str, &str); 20] = [
     ("", "logged a line"),
-    ("PRE-CAND", "became a pre-candidate"),
-    ("CANDIDATE", "became a candidate"),
+    ("PRE-CAND", "became pre-candidate"),
+    ("CANDIDATE", "became candidate"),
     ("LEADER", "became leader"),
     ("LEADER STATE", "became leader"),
     ("LEADER STATE candidate -> leader", "became leader"),
@@ -33,9 +32,9 @@ impl Claim {
     pub fn in_words(&self) -> String {
         let never = if self.never { " never" } else { "" };
         let who = match &self.by {
-            By::Judge(promise) => return format!("the lines{never} violate the property: {promise}"),
+            By::Judge(promise) => return format!("the run{never} violated \"{promise}\""),
             By::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
-            By::Nodes(nodes) => nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ") + never,
+            By::Nodes(nodes) => listed(nodes) + never,
             By::Client => format!("the client{never}"),
         };
         let (when, words) = match &self.words[..] {

@@ -149,12 +149,12 @@ fn a_claim_in_words_has_the_terms_of_the_cluster() {
     for (never, text, words) in [
         (false, "2: t2 VOTE denied to node_3", "node_2 denied its vote to node_3 in term 7"),
         (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that 12@6 is on node_2"),
-        (false, "*: COMMIT \"SET 5\"", "node_1, node_2, node_3 committed \"SET 5\""),
+        (false, "*: COMMIT \"SET 5\"", "node_1, node_2 and node_3 committed \"SET 5\""),
         (true, "t3 LEADER", "no node became leader in term 8"),
-        (true, "2 3: CANDIDATE", "node_2, node_3 never became a candidate"),
+        (true, "2 3: CANDIDATE", "node_2 and node_3 never became candidate"),
         (false, "TERM t1 -> t2", "a node logged TERM t6 -> t7"),
         (true, "client: append \"x\" ok", "the client never got the answer ok for \"x\""),
-        (true, "judge: one-vote", "the lines never violate the property: one vote per node and term (§5.2)"),
+        (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         let claim = Claim::read(never, text, Members(3), None).unwrap();
         assert_eq!(claim.after(EntryId::new(10, 5)).in_words(), words);

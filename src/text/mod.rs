@@ -10,6 +10,7 @@ pub mod checksum;
 mod error;
 mod fields;
 mod line;
+mod list;
 mod lock;
 mod names;
 mod nearest;
@@ -27,6 +28,8 @@ pub use error::TextError;
 pub use fields::Fields;
 pub(crate) use line::lines;
 pub use line::{Field, Form};
+#[doc(hidden)]
+pub use list::listed;
 pub use lock::unpoisoned;
 pub(crate) use names::names;
 pub use nearest::nearest;

@@ -90,7 +90,7 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
         let output = client(&lab, &[&["--timeout", "2", "log"], whom].concat());
         played::gave_up(
             &output,
-            &[&format!(": not ready: {unknown}\n"), "If node_2, node_3 are stopped, start 1 of them"],
+            &[&format!(": not ready: {unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
         );
         assert_eq!(played::text(&output.stdout), "");
     }

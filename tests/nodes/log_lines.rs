@@ -97,10 +97,12 @@ fn the_silence_before_an_election_is_the_difference_of_two_timestamps() {
     // No regular heartbeat follows the read, and the followers' timers wait for the test.
     (1..=3).for_each(|node| drop(lab.fault(node, "timer off").unwrap()));
     std::thread::sleep(Duration::from_millis(600));
-    lab.ask(leader, "log").unwrap();
-    lab.wait_for_lines(leader, "CLIENT     read: an extra heartbeat", 1);
-    lab.kill(leader);
     let follower = lab.others(leader)[0];
+    let beats = lab.lines_with(follower, " HEARTBEAT ").len();
+    lab.ask(leader, "log").unwrap();
+    lab.wait_for_lines(follower, " HEARTBEAT ", beats + 1);
+    lab.wait_for_lines(leader, "CLIENT     read: sending an extra heartbeat", 1);
+    lab.kill(leader);
     lab.wait_for_lines(follower, " lost: ", 1);
     lab.fault(follower, "timeout").unwrap();
     let is_timeout = |event: &Event| matches!(event.fact, Fact::State { why: Reason::NoHeartbeat { .. }, .. });
@@ -122,7 +124,9 @@ fn the_silence_before_an_election_is_the_difference_of_two_timestamps() {
     for _ in 0..200 {
         client.send("get \"none\"\n").and_then(|()| client.line()).unwrap();
     }
-    assert!(lab.lines_with(leader, " read: ").len() < 50, "{}", lab.story());
+    lab.append("last");
+    lab.wait_for_lines(leader, "\"last\"", 1);
+    assert!((1..50).contains(&lab.lines_with(leader, " read: ").len()), "{}", lab.story());
 }
 
 #[test]

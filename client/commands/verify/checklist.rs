@@ -30,6 +30,17 @@ struct ProcessSpan {
     next: Option<usize>,
 }
 
+impl ProcessSpan {
+    /// Has it led, or taken a heartbeat or an entry from a leader?
+    fn has_followed(&self, lines: &[LogLine]) -> bool {
+        let mut own = lines[self.first..=self.last].iter().filter(|line| line.event.node == self.node);
+        own.any(|line| match line.event.fact {
+            Fact::HeartbeatReceived { .. } | Fact::Installed { .. } | Fact::Append { .. } => true,
+            _ => line.event.role == Role::Leader,
+        })
+    }
+}
+
 /// The four runs under their names in README.md, and two more questions; each with its answer.
 pub fn answers(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
@@ -102,9 +113,8 @@ fn elections_after_stops(lines: &[LogLine], processes: &[ProcessSpan]) -> Observ
         let winner = lines[*won].event.node;
         starts.range((winner, stop.last)..(winner, *won)).next().is_none()
     };
-    let followed: Vec<_> =
-        stops.iter().filter_map(|(stop, won)| Some((stop, won.filter(|won| ran_on(stop, won))?))).collect();
-    let Some(&(process, next)) = followed.first() else {
+    let Some((process, next)) = stops.iter().find_map(|(stop, won)| Some((stop, won.filter(|won| ran_on(stop, won))?)))
+    else {
         return match stops.first() {
             None => not_seen("no leader was stopped"),
             Some((process, _)) => {
@@ -113,15 +123,7 @@ fn elections_after_stops(lines: &[LogLine], processes: &[ProcessSpan]) -> Observ
         };
     };
     let (old, new) = (&lines[process.last].event, &lines[next].event);
-    let what = format!(
-        "{} of {} stops; {}, leader of t{}, goes silent, and {} leads t{}",
-        followed.len(),
-        stops.len(),
-        old.node,
-        old.term,
-        new.node,
-        new.term
-    );
+    let what = format!("{}, leader of t{}, goes silent, and {} leads t{}", old.node, old.term, new.node, new.term);
     Observation::Seen { what, lines: vec![process.last, next] }
 }
 
@@ -190,11 +192,16 @@ fn revivals(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Revival> {
         let due = process.first.checked_sub(1).map_or(0, |before| reported[before]);
         let own = || (process.first..=process.last).filter(|at| lines[*at].event.node == process.node);
         let has = own().find(|at| committed(&lines[*at]).is_some_and(|index| index >= due));
-        let follows = own().any(|at| follows(&lines[at]));
+        let follows = process.has_followed(lines);
         let stopped = (!follows || has.is_none()) && stopped_soon(lines, process);
         Revival { node: process.node, first: process.first, due, has, follows, stopped }
     };
-    processes.iter().filter(|process| process.again).map(revival).collect()
+    // On a running cluster, a story keeps a crashed node isolated, and crashes it once more for its restart.
+    let is_isolated = |process: &ProcessSpan| {
+        let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
+        has_crashed && !process.has_followed(lines)
+    };
+    processes.iter().filter(|process| process.again && !is_isolated(process)).map(revival).collect()
 }
 
 /// Was the process stopped before it had run beside a leader for one election timeout? A node that prints nothing for
@@ -211,15 +218,6 @@ fn stopped_soon(lines: &[LogLine], process: &ProcessSpan) -> bool {
         .find(|line| line.event.role == Role::Leader && line.event.node != process.node);
     let beside = leader.map_or(Duration::ZERO, |leader| last.at.saturating_sub(leader.event.at));
     ended && beside < *patience && !matches!(last.fact, Fact::Error { .. })
-}
-
-fn follows(line: &LogLine) -> bool {
-    match line.event.fact {
-        Fact::HeartbeatReceived { .. } | Fact::Installed { .. } | Fact::Append { source: Source::Leader(_), .. } => {
-            true
-        }
-        _ => line.event.role == Role::Leader,
-    }
 }
 
 /// The nodes whose last process never followed a leader: their story is incomplete.
@@ -297,9 +295,7 @@ fn follower_stopped(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
         let (end, again) = (&lines[process.last].event, process.next?);
         let leads = *leading.get(leading.partition_point(|at| *at < again))?;
         let stayed = end.role == Role::Follower && lines[leads].event.term == end.term;
-        let followed =
-            || lines[process.first..=process.last].iter().any(|line| line.event.node == end.node && follows(line));
-        (stayed && followed()).then_some([process.last, again, leads])
+        (stayed && process.has_followed(lines)).then_some([process.last, again, leads])
     });
     let Some(shown) = stop else { return not_seen("no follower was stopped and restarted under the same leader") };
     let [node, _, leader] = shown.map(|line| &lines[line].event);

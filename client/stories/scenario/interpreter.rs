@@ -182,17 +182,17 @@ impl Interpreter<'_> {
     /// Makes the leader of a given cluster a follower. A restart is the last resort: in the log output it looks like
     /// the dead-leader run.
     fn depose(&mut self) -> Played {
-        let needed = "A story begins without a leader";
         if let (Some(leader), Some(quiet)) = (self.leader()?, self.stage.check_quorum) {
-            let seconds = quiet.as_secs_f64();
             self.stage
                 .narrator
-                .say(&format!("{needed}: {leader} pauses its heartbeats, and steps down in {seconds} s."))?;
+                .say(&format!("A story begins without a leader. Waiting until {leader} steps down …"))?;
             self.stage.silence(quiet + MOMENT)?;
             self.send_faults(&[leader], |_| vec![Fault::Timeout])?;
         }
         if let Some(leader) = self.leader()? {
-            self.stage.narrator.say(&format!("{needed}: {leader} is crashed now, and restarts as a follower."))?;
+            self.stage
+                .narrator
+                .say(&format!("A story begins without a leader. {leader} does not step down, so it is restarted."))?;
             self.stage.kill(&[leader], Some(DOWN))?;
             self.stage.start(&[leader])?;
             self.set_timers(&[leader], false)?;
@@ -328,7 +328,7 @@ impl Interpreter<'_> {
         if self.stage.cast.is_own() {
             return self.stage.kill(nodes, None);
         }
-        self.stage.narrator.answers("(a crashed node restarts after 1 s, but stays isolated until `restart`)")?;
+        self.stage.narrator.answers("(the process is back after 1 s, but isolated; `restart` replaces it)")?;
         let mut links = self.links_of(nodes);
         self.lose(&links, 100)?;
         self.stage.kill(nodes, Some(DOWN))?;

@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use raft_lab::play::Story;
-use raft_lab::types::NodeId;
+use raft_lab::types::{NodeId, majority};
 
 use super::cast::Cast;
 use super::interpreter::Interpreter;
@@ -50,7 +50,13 @@ pub fn split_vote(options: &Options, named: &[NodeId], narrator: Narrator) -> Re
         Stop::Broken(why) => Failure::NotDone(why),
         Stop::Failed(failure) => failure,
     };
-    let term = played.map_err(failure)? + 1;
+    let term = played.map_err(|stop| match stop {
+        Stop::Broken(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
+            let start = options.runner().start(&Vec::from_iter(stage.dead.keys().copied()));
+            Failure::NotDone(format!("split-vote: too few followers are running to win a pre-vote; help: {start}"))
+        }
+        stop => failure(stop),
+    })? + 1;
     healed?;
     let began = Instant::now();
     let won = stage.need("the next leader", &|stage| stage.leader().filter(|leader| leader.1 > term));

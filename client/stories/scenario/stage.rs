@@ -200,7 +200,9 @@ impl Stage {
     /// Sends faults to nodes. An error: one of them has not carried them out.
     pub fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<(), Failure> {
         let mut done = send_faults(&self.options, faults).into_iter();
-        done.try_for_each(|(node, done)| done.map_err(|why| Failure::NotDone(format!("{node}: {why}"))))
+        let Some((node, Err(why))) = done.find(|(_, done)| done.is_err()) else { return Ok(()) };
+        let help = why.why.is_stopped().then(|| format!("; help: {}", self.options.runner().start(&[node])));
+        Err(Failure::NotDone(format!("{node}: {why}{}", help.unwrap_or_default())))
     }
 
     /// Ends the faults of all running nodes.

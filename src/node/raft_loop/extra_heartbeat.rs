@@ -13,7 +13,7 @@ use crate::types::message::Body;
 pub fn line(raft: &Raft, input: &Input) -> Option<Fact> {
     match (raft.role(), input) {
         (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => {
-            Some(Fact::Client { text: "read: an extra heartbeat confirms that this node is still the leader".into() })
+            Some(Fact::Client { text: "read: sending an extra heartbeat to check that it is still the leader".into() })
         }
         (Role::Follower, Input::Message { from, message }) if message.term == raft.current_term() => {
             let is_empty = matches!(&message.body, Body::AppendEntries { entries, .. } if entries.is_empty());

@@ -239,3 +239,14 @@ fn a_split_vote_stops_no_node_and_logs_few_faults() {
         }
     }
 }
+
+#[test]
+#[ignore = "long"]
+fn a_split_vote_needs_a_majority_of_followers() {
+    let mut lab = Lab::start_with(4, &CALM);
+    lab.wait_for_equal_logs();
+    let stopped = lab.others(lab.wait_for_leader())[0];
+    lab.kill(stopped);
+    let error = failed(&lab, &["split-vote"], 1);
+    assert!(error.contains(&format!("to win a pre-vote; help: type `start {stopped}`")), "{error}");
+}

@@ -168,7 +168,7 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     gave_up(&gone, &["did not answer within 0.5 s"]);
     let alone =
         client(&[places[0], &places[0].replace("127.0.0.1", "127.0.0.2")], &["--timeout=0.5", "keys", "--stale"]);
-    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: if they are stopped"]);
+    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: one node is enough"]);
 }
 
 #[test]

@@ -137,6 +137,9 @@ fn it_plays_on_a_cluster_that_runs() {
     }
     // Only the story's own crash has restarted a node.
     assert_eq!([1, 2, 3].map(|node| lab.lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.story());
+    let log: Vec<String> = (1..=3).flat_map(|node| lab.marked_lines(node)).collect();
+    let report = said(&client(&["verify", "-"], log.join("\n").as_bytes()));
+    assert!(report.contains("not seen  dead follower") && !report.contains("stopped again"), "{report}");
     // Nothing stays broken, and no process has ended for good.
     lab.append("afterwards");
     lab.wait_for_equal_logs();
@@ -149,8 +152,16 @@ fn a_leader_that_cannot_step_down_is_restarted_and_the_story_says_so() {
     let leader = lab.wait_for_leader();
     let words = ["--cluster", &lab.peers(), "scenario", "-", "--pre-vote", "off"];
     let played = client(&[&words[..], &TIMERS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
-    assert!(played.status.success() && said(&played).contains(" is crashed now"), "{}", said(&played));
+    assert!(played.status.success() && said(&played).contains("does not step down"), "{}", said(&played));
     assert_eq!(lab.lines_with(leader, " START ").len(), 2);
+}
+
+#[test]
+fn a_story_names_the_node_that_must_be_started() {
+    let mut lab = Lab::start(3);
+    lab.kill(3);
+    let played = client(&["--cluster", &lab.peers(), "scenario", "four-runs", "1", "--quiet"], b"");
+    assert_eq!(said(&played).matches("help: type `start 3`").count(), 5, "{}", said(&played));
 }
 
 #[test]

@@ -1,0 +1,10 @@
+//! A list in an English sentence.
+
+/// `a`, `a and b`, `a, b and c`
+#[doc(hidden)]
+pub fn listed(items: &[impl ToString]) -> String {
+    match &items.iter().map(ToString::to_string).collect::<Vec<_>>()[..] {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        all => all.concat(),
+    }
+}
