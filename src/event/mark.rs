@@ -144,9 +144,9 @@ fn push_words(out: &mut Vec<u8>, words: &str) {
 /// What is before the next string in quotation marks, the string, and what is after it.
 fn next_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
-    let is_escaped = |at: usize| text[..at].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
-    match text[start + 1..].match_indices('"').map(|(at, _)| start + 1 + at).find(|at| !is_escaped(*at)) {
-        Some(end) => (&text[..start], &text[start..=end], &text[end + 1..]),
+    let mut strings = Strings::default();
+    match text.bytes().skip(start).position(|byte| !strings.step(byte)) {
+        Some(len) => (&text[..start], &text[start..=start + len], &text[start + len + 1..]),
         None => (text, "", ""),
     }
 }

@@ -54,11 +54,17 @@ pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Opti
     out.push('\n');
 }
 
-/// Removes the colours from a node's lines. They have no other ESC: in a string it is written as an escape.
-pub(crate) fn without_colors(lines: &str) -> String {
-    let mut pieces = lines.split('\x1b');
-    let first = pieces.next();
-    first.into_iter().chain(pieces.map(|piece| piece.split_once('m').map_or(piece, |(_, text)| text))).collect()
+/// Removes the colour codes, `ESC [ … letter`. A node's strings keep theirs, because there ESC is written as an escape.
+pub(crate) fn without_colors(line: &str) -> String {
+    let mut plain = String::with_capacity(line.len());
+    let mut rest = line;
+    while let Some((before, code)) = rest.split_once("\x1b[") {
+        plain.push_str(before);
+        let end = code.find(|c: char| !c.is_ascii_digit() && c != ';');
+        rest = end.map_or("", |end| &code[end + code[end..].chars().next().map_or(0, char::len_utf8)..]);
+    }
+    plain.push_str(rest);
+    plain
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::form::{Part, literal, one_of, string, take};
-use crate::text::{quote, quoted_len};
+use crate::text::quote;
 use crate::types::{Command, DiskId, Entry, EntryId, Index, NodeId, WriteKind};
 
 /// The longest string that a log line shows in full, in bytes.
@@ -92,9 +92,6 @@ impl fmt::Display for EntryText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             EntryText::Noop => f.write_str("no-op"),
-            EntryText::Text(text) if quoted_len(text) == text.len() + 2 => {
-                ["\"", text, "\""].into_iter().try_for_each(|piece| f.write_str(piece))
-            }
             EntryText::Text(text) => f.write_str(&quote(text)),
             EntryText::Long { start, bytes } => write!(f, "{}… {bytes} bytes", quote(start)),
             EntryText::Words(words) => f.write_str(words),

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::event::mark::Mark;
+use crate::event::paint::without_colors;
 use crate::event::{Event, Fact};
 use crate::text::Strings;
 use crate::types::NodeId;
@@ -23,19 +24,6 @@ pub fn strip(line: &str) -> Cow<'_, str> {
         Cow::Borrowed(line) => Cow::Borrowed(&line[at..]),
         Cow::Owned(line) => Cow::Owned(line[at..].to_owned()),
     }
-}
-
-/// Takes out `ESC [ … letter`.
-fn without_colors(line: &str) -> String {
-    let mut plain = String::with_capacity(line.len());
-    let mut rest = line;
-    while let Some((before, code)) = rest.split_once("\x1b[") {
-        plain.push_str(before);
-        let end = code.find(|c: char| !c.is_ascii_digit() && c != ';');
-        rest = end.map_or("", |end| &code[end + code[end..].chars().next().map_or(0, char::len_utf8)..]);
-    }
-    plain.push_str(rest);
-    plain
 }
 
 /// Where the node's own line begins, whatever stands before it: the prefixes of Compose, docker, kubectl, journald,
