@@ -90,7 +90,7 @@ services:
     <<: *node
     container_name: lab
     hostname: lab
-    environment: { COLOR: "${COLOR:-always}", NO_COLOR: "${NO_COLOR:-}" }
+    environment: { COLOR: "${COLOR:-always}", NO_COLOR: "${NO_COLOR:-}", HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
     command:
       - sh
       - -c

@@ -213,6 +213,7 @@ fn typical_run(lab: &Lab) {
     for topic in ["START", "STATE", "VOTE", "HEARTBEAT", "APPEND", "REPLICATED", "COMMIT"] {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
+    assert!(lab.client(&["demo", "--at-start"]).contains(&end));
     // The nodes go on after the client's end, in the same term.
     let hello = said(&mut compose(&["run", "--rm", "-T", "client", "append", "hello"]));
     assert!(hello.starts_with("ok ") && hello.ends_with(" \"hello\"\n"), "{hello}");
