@@ -1,7 +1,7 @@
 //! The decisions of Raft, each a small function of plain values with its section of the paper: Figure 2 as code.
 //!
 //! The other files of this directory find the arguments, ask here, and carry out the answer. [`Paper`] follows every
-//! rule as it stands. The faulty nodes of `play/bugs.rs` replace a rule with a wrong one; so do those of
+//! rule as it stands. The faulty nodes of `tools/play/bugs.rs` replace a rule with a wrong one; so do those of
 //! `simulation/bugs.rs`, which the simulation must catch.
 
 use std::time::Duration;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::event::line::tests::SAMPLE;
-use crate::play::{Said, story};
+use crate::tools::play::{Said, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::effort::{takes_linear_time, work_time};
 use crate::event::mark::Marker;
 use crate::text::symmetry_tests::damage;
-use crate::verify::property::Property;
+use crate::tools::verify::property::Property;
 
 const START: &str = "12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
 const HEARTBEAT: &str = "12:00:09.000 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2";
@@ -74,7 +74,7 @@ fn a_line_that_quotes_a_start_is_no_start() {
 fn changed_lines_accuse_nobody() {
     let vote = |to: u64| format!("12:00:01.000 node_1 t1  FOLLOWER  VOTE       granted to node_{to}");
     let lines = marked(&[START, &vote(2), &vote(2), HEARTBEAT]);
-    let judged = |text: &str| judge(&read(&[text])).verdicts.remove(&crate::verify::property::Property::OneVote);
+    let judged = |text: &str| judge(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote);
     let changed = lines.join("\n").replacen("to node_2", "to node_3", 1);
     assert!(matches!(judged(&changed), Some(Verdict::Unjudged(_))));
     assert!(matches!(read(&[&changed]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));

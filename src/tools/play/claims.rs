@@ -16,9 +16,9 @@ use super::judge;
 use super::members::{Members, ReadClaim, in_words, words};
 use crate::event::Event;
 use crate::text::{Tokens, nearest, number, quote};
+use crate::tools::verify::property::Property;
 use crate::types::field::{node_id, real_id};
 use crate::types::{EntryId, NodeId, Role, Term};
-use crate::verify::property::Property;
 
 /// The words that a claim can have, for each kind of line. `node_1`, `t1` and `leader` stand for any node, term and
 /// role; `values` is where entries and strings are allowed.

@@ -75,7 +75,7 @@ impl fmt::Display for Score {
 #[cfg(test)]
 mod tests {
     use super::Score;
-    use crate::play::story;
+    use crate::tools::play::story;
 
     fn score(text: &str) -> Option<Score> {
         let run = story(text);

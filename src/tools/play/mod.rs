@@ -37,12 +37,12 @@ mod links;
 mod members;
 pub mod network;
 #[cfg(test)]
-#[path = "../../tests/search/mod.rs"]
+#[path = "../../../tests/search/mod.rs"]
 pub(crate) mod search;
 mod starts;
 mod state;
 #[cfg(test)]
-#[path = "../../tests/transcripts/mod.rs"]
+#[path = "../../../tests/transcripts/mod.rs"]
 mod transcripts;
 mod turns;
 

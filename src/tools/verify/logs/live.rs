@@ -9,9 +9,9 @@ use super::processes::FEW;
 use super::runs::Clusters;
 use crate::event::mark::{Life, Mark};
 use crate::event::{Event, Fact};
+use crate::tools::verify::audit::Audit;
+use crate::tools::verify::property::Property;
 use crate::types::NodeId;
-use crate::verify::audit::Audit;
-use crate::verify::property::Property;
 
 /// Judges lines that come as the nodes print them. It only ever says that all properties hold: if a line contradicts
 /// another one, or is not as expected, [`judge`](super::judge()) must look at the whole log.
@@ -126,23 +126,23 @@ mod tests {
     use super::*;
     use crate::effort::cases;
     use crate::text::random::Random;
-    use crate::verify::logs::strip::strip;
-    use crate::verify::logs::{LogReader, judge};
+    use crate::tools::verify::logs::strip::strip;
+    use crate::tools::verify::logs::{LogReader, judge};
 
     const HONEST: [&str; 6] = [
-        include_str!("../../../tests/nodes/logs/lab.log"),
-        include_str!("../../../tests/nodes/logs/loopback.log"),
-        include_str!("../../../tests/nodes/logs/five-nodes.log"),
-        include_str!("../../../tests/nodes/logs/snapshots.log"),
-        include_str!("../../../tests/nodes/logs/readmitted.log"),
-        include_str!("../../../tests/nodes/logs/old-disk-put-back.log"),
+        include_str!("../../../../tests/nodes/logs/lab.log"),
+        include_str!("../../../../tests/nodes/logs/loopback.log"),
+        include_str!("../../../../tests/nodes/logs/five-nodes.log"),
+        include_str!("../../../../tests/nodes/logs/snapshots.log"),
+        include_str!("../../../../tests/nodes/logs/readmitted.log"),
+        include_str!("../../../../tests/nodes/logs/old-disk-put-back.log"),
     ];
     const WRONG: [&str; 5] = [
-        include_str!("../../../client/wrong/forgotten-vote.log"),
-        include_str!("../../../client/wrong/lost-entry.log"),
-        include_str!("../../../client/wrong/minority-leader.log"),
-        include_str!("../../../client/wrong/old-entries.log"),
-        include_str!("../../../client/wrong/two-votes.log"),
+        include_str!("../../../../client/wrong/forgotten-vote.log"),
+        include_str!("../../../../client/wrong/lost-entry.log"),
+        include_str!("../../../../client/wrong/minority-leader.log"),
+        include_str!("../../../../client/wrong/old-entries.log"),
+        include_str!("../../../../client/wrong/two-votes.log"),
     ];
 
     /// The lines with their events, in the order in which they came.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::run::Logs;
 use super::turn::LogLine;
 use crate::event::{Event, Fact};
-use crate::verify::audit::Audit;
-use crate::verify::property::{Property, Violation};
+use crate::tools::verify::audit::Audit;
+use crate::tools::verify::property::{Property, Violation};
 
 /// The verdict on one property.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::event::Event;
 use crate::text::nearest;
-use crate::verify::audit::Audit;
-use crate::verify::property::Property;
+use crate::tools::verify::audit::Audit;
+use crate::tools::verify::property::Property;
 
 /// The promise with this short name.
 pub fn promise(name: &str) -> Result<Property, String> {
