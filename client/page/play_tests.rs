@@ -171,7 +171,7 @@ fn a_claim_names_lines_of_the_page() {
 
 #[test]
 fn the_manual_has_all_commands() {
-    let manual = include_str!("../play.md");
+    let manual = include_str!("../docs/play.md");
     let cell = |support| match support {
         play::Support::Same => "the same",
         play::Support::Differs(text) => text,
@@ -180,16 +180,19 @@ fn the_manual_has_all_commands() {
     for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
         let does = [in_virtual_time.unwrap_or("not possible"), cell(with_processes), cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), does.join(" | "));
-        assert!(manual.contains(&row), "client/play.md lacks this row:\n{row}");
+        assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for promise in Property::ALL {
         let row = format!("| `{}` | {promise} |", promise.short());
-        assert!(manual.contains(&row), "client/play.md lacks this row:\n{row}");
+        assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for is_client in [false, true] {
         let words =
             play::fixed_words(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
-        assert!(manual.replace('\n', " ").contains(&words), "client/play.md lacks these words of claims:\n{words}");
+        assert!(
+            manual.replace('\n', " ").contains(&words),
+            "client/docs/play.md lacks these words of claims:\n{words}"
+        );
     }
 }

@@ -69,7 +69,7 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
 
 /// The `help:` line for a cluster without a leader, in which a node waits for an entry that it has lost.
 fn missing_entry_help(options: &Options, node: NodeId, stopped: &[NodeId]) -> String {
-    let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/data.md");
+    let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/docs/data.md");
     match stopped {
         [] => help,
         _ => format!("{help}. Unless you have just restored a backup, {}", options.runner().start(stopped)),

@@ -75,7 +75,7 @@ impl Raft {
         if self.contradiction.replace(theirs.index).is_none() {
             self.error(format!(
                 "leader {leader} has a conflicting log: {difference}. This node keeps its data and accepts no \
-                 entries. Do not delete its data; see \"Copies of a running cluster\" in client/data.md"
+                 entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
             ));
         }
         if self.config.rules.compares_contents()

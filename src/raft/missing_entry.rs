@@ -109,7 +109,7 @@ impl Raft {
             "committed entry {id} is missing from this node's log. Until it has the entry, it starts no election and \
              waits for {}; help: start all nodes, unless you have just restored a backup. If a node or its disk is \
              gone for good, stop this node and delete its file `committed`, which gives up the entry. See \"A missing \
-             entry\" in client/data.md",
+             entry\" in client/docs/data.md",
             peers.join(", ")
         ));
     }

@@ -107,7 +107,7 @@ fn five_nodes() {
     play(&FIVE, &[the_first_day, a_partition_through_http, two_of_five_are_stopped]);
 }
 
-/// The commands for teachers, as client/teachers.md has them, but for the folder and the checks.
+/// The commands for teachers, as client/docs/teachers.md has them, but for the folder and the checks.
 #[test]
 #[ignore = "needs Docker: .ci/run runs it"]
 fn exam_of_a_folder() {
@@ -130,7 +130,7 @@ server.serve_forever()
     let written = written.and_then(|()| write("broken.py", node("True")));
     written.unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
 
-    let page = include_str!("../../client/teachers.md");
+    let page = include_str!("../../client/docs/teachers.md");
     let commands: Vec<_> =
         page.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect();
     let [image, anywhere, linux] = commands[..] else { panic!("{commands:?}") };
@@ -150,7 +150,7 @@ server.serve_forever()
     // What shows a FAIL is a command of the manual, with a story.
     let see = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = see.unwrap_or_else(|| panic!("{report}"));
-    assert!(include_str!("../../client/exam.md").contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
+    assert!(include_str!("../../client/docs/exam.md").contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
     // Its Python holds a node, too.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
@@ -373,7 +373,7 @@ fn the_first_day(lab: &Lab) {
     assert!(judged && matches!(fed, Some(Ok(()))), "{verdict:?}");
 }
 
-/// The partition of client/http.md: the gateway reaches all nodes, so a write goes to only one node.
+/// The partition of client/docs/http.md: the gateway reaches all nodes, so a write goes to only one node.
 fn a_partition_through_http(lab: &Lab) {
     let leader = lab.settled(&FIVE).node;
     let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
@@ -416,11 +416,11 @@ fn a_taken_port_costs_the_web_service_alone(lab: &Lab) {
     drop(taken);
 }
 
-/// With the commands of client/data.md: first only the file `committed` is deleted, then all files.
+/// With the commands of client/docs/data.md: first only the file `committed` is deleted, then all files.
 fn a_wiped_volume_is_readmitted(lab: &Lab) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
         let (_, section) =
-            include_str!("../../client/data.md").split_once(heading).expect("a heading of client/data.md");
+            include_str!("../../client/docs/data.md").split_once(heading).expect("a heading of client/docs/data.md");
         let (_, commands) = section.split_once("```\ndocker container stop node_3\n").expect("it stops the node");
         lab.all_have(&NODES, &["SET 5"]);
         lab.stop("node_3");
@@ -441,8 +441,9 @@ fn the_four_runs_of_readme(_: &Lab) {
     assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
     let save = "docker compose --profile five logs --no-color > run.log";
     assert!(readme.contains(&format!("{play}\n{save}\n")));
-    // Without colour codes, as client/verify.md has it.
-    let filter = include_str!("../../client/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
+    // Without colour codes, as client/docs/verify.md has it.
+    let filter =
+        include_str!("../../client/docs/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
     let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
     fs::write(&log, said(&mut compose_of(5, &["logs", "--no-color"]))).unwrap_or_else(|error| panic!("{error}"));
     let filter = filter.expect("a filter").1.replace("> run.log", "< colours.log");
@@ -450,8 +451,8 @@ fn the_four_runs_of_readme(_: &Lab) {
     let plain = plain.unwrap_or_else(|error| panic!("{error}"));
     assert!(!plain.contains('\x1b'));
     verified(&plain, &["typical run", "split vote", "dead leader", "dead follower"]);
-    // With the command of client/log.md.
-    let columns = include_str!("../../client/log.md").lines().find(|line| line.starts_with("docker "));
+    // With the command of client/docs/log.md.
+    let columns = include_str!("../../client/docs/log.md").lines().find(|line| line.starts_with("docker "));
     let page = in_shell(columns.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
     assert!(page.status.success(), "{page:?}");
 }

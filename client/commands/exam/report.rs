@@ -11,7 +11,7 @@ use crate::terminal::container::is_here;
 use crate::terminal::csv;
 use crate::terminal::shell::{this_program, word};
 
-/// The command that shows a story with the exam's container, as in client/exam.md.
+/// The command that shows a story with the exam's container, as in client/docs/exam.md.
 const IN_CONTAINER: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
 raft-lab-exam play --bind 0.0.0.0";
 

@@ -160,6 +160,6 @@ fn names(files: &[PathBuf], folder: &Path) -> String {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    let why = container::why_with(error, "To run the exam in a container, see client/exam.md");
+    let why = container::why_with(error, "To run the exam in a container, see client/docs/exam.md");
     Failure::Usage(format!("cannot read {}: {why}", path.display()))
 }

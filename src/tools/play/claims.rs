@@ -425,7 +425,7 @@ impl Reader<'_> {
                 "use client: for replies to a client, and only for those".to_string()
             }
             Some(meant) => format!("did you mean {meant}?"),
-            None => "remove it; client/play.md lists the allowed words".to_string(),
+            None => "remove it; client/docs/play.md lists the allowed words".to_string(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The help for the commands of a story. `client/play.md` has the same table, and a test compares the two.
+//! The help for the commands of a story. `client/docs/play.md` has the same table, and a test compares the two.
 
 use Support::{Differs, Same, Unsupported};
 

@@ -271,7 +271,7 @@ fn what_is_missing_or_changed_is_named_with_its_place() {
     reports(&changed, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
     // The lines in the manual are a part of one real run.
     let manual = reports(
-        include_str!("../../../client/log.md"),
+        include_str!("../../../client/docs/log.md"),
         3,
         &["10 lines of node_1, node_2, node_3", "lines from other programs skipped: "],
     );
