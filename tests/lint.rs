@@ -64,7 +64,7 @@ fn typed_sources_and_untyped_tests_pass() {
     let project = Project::new("good");
     project.write("client/page/browser/new.js", TYPED_JS);
     project.write("client/page/browser/same names.js", TYPED_JS);
-    project.write("client/student/held/terms.py", TYPED_PY);
+    project.write("client/exam/student/held/terms.py", TYPED_PY);
     // A browser test runs a script as the body of a function.
     project.write("tests/nodes/new.js", &format!("{UNTYPED_JS}return 1;\n"));
     project.write("tests/nodes/terms.py", UNTYPED_PY);

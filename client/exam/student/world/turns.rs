@@ -9,8 +9,8 @@ use super::connections::{HeldMessage, PORT, ROUND, seconds};
 use super::control::{ControlConnection, ProcessMessage};
 use super::limits::MAX_AT_ONCE;
 use super::{Halt, HeldNode, TICK, World, not_held};
-use crate::student::ALL;
-use crate::student::history::{NodeState, Who};
+use crate::exam::student::ALL;
+use crate::exam::student::history::{NodeState, Who};
 
 /// A margin for rounding errors of times, in seconds. The errors are much smaller.
 const EPSILON: f64 = 1e-6;

@@ -8,8 +8,8 @@ use super::claims::CallClaim;
 use super::connections::HeldMessage;
 use super::limits::MAX_AT_ONCE;
 use super::{ANSWER_TICKS, Halt, World, not_held};
-use crate::student::ALL;
-use crate::student::history::{NodeState, RunEvent, Who};
+use crate::exam::student::ALL;
+use crate::exam::student::history::{NodeState, RunEvent, Who};
 
 /// How long `timer` lets a node's own time pass at most, in seconds.
 const ALONE: f64 = 60.0;

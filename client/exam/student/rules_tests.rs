@@ -4,7 +4,7 @@ use raft_lab::http::xml_rpc::MethodCall;
 use raft_lab::wire::fault::Fault;
 
 use super::*;
-use crate::student::history::RunEvent;
+use crate::exam::student::history::RunEvent;
 
 /// The broken rules of a run. All nodes start at second 0, and each line of the run is one of these:
 /// - `TIME FROM>TO METHOD ARGUMENTS = ANSWER`: a call. It ends after 0.1 s. With `TIME-END` it ends at END.

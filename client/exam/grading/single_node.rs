@@ -7,9 +7,9 @@ use super::result::{CheckResult, Objection, proof_lines};
 use super::start::serving;
 use super::trial::{ELECTION, STRING, Trial};
 use super::votes::{OWN, REFUSE, answers_votes, vote_requests};
-use crate::student::history::Exchange;
-use crate::student::rules::{MAJORITY, ProofLine};
-use crate::student::world::World;
+use crate::exam::student::history::Exchange;
+use crate::exam::student::rules::{MAJORITY, ProofLine};
+use crate::exam::student::world::World;
 
 const OTHERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 const VOTE: [&str; 2] = ["play 2 votes", "play 3 votes"];

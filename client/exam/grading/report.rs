@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::checks::{Check, Grade, Group, JudgedCheck};
 use super::result::{Fail, Objection};
+use crate::exam::student::is_python;
 use crate::stories::link;
-use crate::student::is_python;
 use crate::terminal::container::is_here;
 use crate::terminal::csv;
 use crate::terminal::shell::{this_program, word};

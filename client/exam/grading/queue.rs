@@ -11,9 +11,9 @@ use raft_lab::text::unpoisoned;
 use super::checks::{CHECKS, Check, Group, JudgedCheck};
 use super::result::{Objection, unknown};
 use super::story;
+use crate::exam::student::processes::Python;
+use crate::exam::student::world::player::StudentPlayer;
 use crate::reach::thread::start_thread;
-use crate::student::processes::Python;
-use crate::student::world::player::StudentPlayer;
 use crate::terminal::output::{Failure, ProgressLine};
 
 /// The most threads: each has up to 20 open files, and a shell may allow 256.

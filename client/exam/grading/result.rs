@@ -1,8 +1,8 @@
 //! Defines the result of a check.
 
-use crate::student::history::Exchange;
-use crate::student::rules::ProofLine;
-use crate::student::world::Halt;
+use crate::exam::student::history::Exchange;
+use crate::exam::student::rules::ProofLine;
+use crate::exam::student::world::Halt;
 use crate::terminal::json::Json;
 
 /// The text after "ok", or an objection.

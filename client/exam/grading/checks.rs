@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::result::{CheckResult, Objection};
 use super::{runs, same_log, single_node, start, votes};
-use crate::student::world::World;
+use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {

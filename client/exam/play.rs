@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io;
 use std::path::{self, Path};
 
+use crate::exam::student::processes::Python;
+use crate::exam::student::rules::BrokenRule;
+use crate::exam::student::world::player::StudentPlayer;
 use crate::page::play::Player;
 use crate::server;
 use crate::stories::{self, STUDENT, link};
-use crate::student::processes::Python;
-use crate::student::rules::BrokenRule;
-use crate::student::world::player::StudentPlayer;
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};

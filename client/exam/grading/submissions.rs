@@ -7,7 +7,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use crate::student::is_python;
+use crate::exam::student::is_python;
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 

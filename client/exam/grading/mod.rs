@@ -4,7 +4,7 @@
 //! `same_log`, `votes` and `single_node` implement them, and control the nodes through a `trial`. `report` prints the
 //! results, and `story` shortens the story that reproduces a FAIL.
 //!
-//! The rules that the live page checks as well, such as one vote per term, are in `client/student/rules.rs`.
+//! The rules that the live page checks as well, such as one vote per term, are in `client/exam/student/rules.rs`.
 //! The exam's image is built from `client/exam/Dockerfile`.
 
 mod checks;
@@ -31,8 +31,8 @@ use checks::{CHECKS, Check, JudgedCheck};
 use result::Objection;
 use submissions::Submissions;
 
+use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::student::processes::Python;
 use crate::terminal::file::{OutputFile, Written};
 use crate::terminal::json::Json;
 use crate::terminal::options::{Arguments, Command, Needs, Options};

@@ -1,5 +1,7 @@
 //! `client cluster FILE.py`: a student's own file as the three nodes of the lab, with the page.
 
+mod student_nodes;
+
 use std::fs;
 use std::path::{self, Path};
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -8,19 +10,19 @@ use std::sync::{Arc, Mutex};
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 
-use super::console::{self, ConsoleCommand};
-use super::student_nodes::{FRAME, StudentNodes};
+use crate::exam::student::ALL;
+use crate::exam::student::network::Network;
+use crate::exam::student::output::Output;
+use crate::exam::student::page_writer::{PageWriter, verdict};
+use crate::exam::student::processes::{Processes, Python};
 use crate::page::tape::Tape;
+use crate::reach::console::{self, ConsoleCommand};
 use crate::server;
-use crate::student::ALL;
-use crate::student::network::Network;
-use crate::student::output::Output;
-use crate::student::page_writer::{PageWriter, verdict};
-use crate::student::processes::{Processes, Python};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
+use student_nodes::{FRAME, StudentNodes};
 
 /// After this many updates of the page the run is judged.
 const FRAMES: u32 = 20;

@@ -6,8 +6,8 @@ use raft_lab::types::NodeId;
 
 use super::connections::{DatagramPorts, HeldConnection, HeldMessage, MessageKind, PORT};
 use super::{ANSWER_TICKS, Halt, World};
-use crate::student::history::{Exchange, NodeState, RunEvent, Who};
-use crate::student::message::HttpMessage;
+use crate::exam::student::history::{Exchange, NodeState, RunEvent, Who};
+use crate::exam::student::message::HttpMessage;
 
 /// Shows bytes that are no XML-RPC as a call.
 fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {

@@ -6,8 +6,8 @@ use raft_lab::types::NodeId;
 use super::result::{CheckResult, Objection};
 use super::start::serving;
 use super::trial::{ELECTION, Trial};
-use crate::student::history::Exchange;
-use crate::student::world::World;
+use crate::exam::student::history::Exchange;
+use crate::exam::student::world::World;
 
 /// The student's node, if the exam answers for the two others.
 pub const OWN: NodeId = NodeId(1);

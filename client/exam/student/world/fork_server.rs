@@ -6,9 +6,9 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
+use crate::exam::student::processes::{Python, python_needs};
 use crate::reach::folder::TempFolder;
 use crate::reach::thread::not_started;
-use crate::student::processes::{Python, python_needs};
 use crate::terminal::output::Failure;
 
 macro_rules! files {

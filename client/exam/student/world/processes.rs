@@ -7,9 +7,9 @@ use raft_lab::types::NodeId;
 
 use super::connections::seconds;
 use super::{Halt, HeldNode, TICK, World};
+use crate::exam::student::held_output::HeldOutput;
+use crate::exam::student::history::{NodeState, RunEvent};
 use crate::reach::thread::not_started;
-use crate::student::held_output::HeldOutput;
-use crate::student::history::{NodeState, RunEvent};
 
 /// The time between the starts of two nodes, in seconds, as with containers. It is no whole number of ticks, so loops
 /// that sleep for a tick do not all wake at the same moment.

@@ -10,13 +10,13 @@ use raft_lab::text::unpoisoned;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::{Fault, Way};
 
+use crate::exam::student::ALL;
+use crate::exam::student::history::{History, LinkFault, RunEvent};
+use crate::exam::student::network::Network;
+use crate::exam::student::processes::Processes;
 use crate::reach::faults::FaultResults;
 use crate::server::nodes::{Nodes, SEND_TIMEOUT};
 use crate::server::pool::WriterPool;
-use crate::student::ALL;
-use crate::student::history::{History, LinkFault, RunEvent};
-use crate::student::network::Network;
-use crate::student::processes::Processes;
 use crate::terminal::output::Failure;
 
 /// How often the page gets the calls.

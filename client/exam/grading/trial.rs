@@ -10,10 +10,10 @@ use raft_lab::text::{plain, quote};
 use raft_lab::types::NodeId;
 
 use super::result::{Objection, fail, unknown};
-use crate::student::ALL;
-use crate::student::history::{Exchange, NodeState, RunEvent, Who};
-use crate::student::rules::ProofLine;
-use crate::student::world::{Halt, Limits, World};
+use crate::exam::student::ALL;
+use crate::exam::student::history::{Exchange, NodeState, RunEvent, Who};
+use crate::exam::student::rules::ProofLine;
+use crate::exam::student::world::{Halt, Limits, World};
 
 /// How many seconds three nodes may take to elect a leader: three of the lab's longest timeouts.
 pub const ELECTION: f64 = 30.0;

@@ -6,9 +6,9 @@ use std::path::Path;
 use super::result::{CheckResult, Objection, fail, unknown};
 use super::submissions::is_zip;
 use super::trial::Trial;
-use crate::student::history::{Exchange, NodeState, Who};
-use crate::student::rules::{ONLY_PYTHON, STARTS};
-use crate::student::world::World;
+use crate::exam::student::history::{Exchange, NodeState, Who};
+use crate::exam::student::rules::{ONLY_PYTHON, STARTS};
+use crate::exam::student::world::World;
 
 /// How many seconds a node may take until it serves, by its own clock.
 const SERVES: f64 = 15.0;

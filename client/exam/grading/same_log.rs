@@ -6,10 +6,10 @@ use raft_lab::types::NodeId;
 use super::result::{CheckResult, Objection};
 use super::runs::elected;
 use super::trial::Trial;
-use crate::student::ALL;
-use crate::student::history::Exchange;
-use crate::student::rules::ProofLine;
-use crate::student::world::World;
+use crate::exam::student::ALL;
+use crate::exam::student::history::Exchange;
+use crate::exam::student::rules::ProofLine;
+use crate::exam::student::world::World;
 
 /// They have the form of the course's strings, with numbers that no file has as a constant.
 const STRINGS: [&str; 2] = ["SET 7193", "ADD 4816"];

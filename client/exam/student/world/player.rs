@@ -11,13 +11,13 @@ use super::claims::CallClaim;
 use super::connections::MessageKind;
 use super::version::version;
 use super::{Halt, World};
+use crate::exam::student::ALL;
+use crate::exam::student::page_writer::verdict;
+use crate::exam::student::processes::Python;
+use crate::exam::student::rules::BrokenRule;
 use crate::page::line::TapeLine;
 use crate::page::play::{self, Player, claimed, told};
 use crate::stories::{self, STUDENT};
-use crate::student::ALL;
-use crate::student::page_writer::verdict;
-use crate::student::processes::Python;
-use crate::student::rules::BrokenRule;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 

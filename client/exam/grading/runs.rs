@@ -9,10 +9,10 @@ use super::result::{CheckResult, Objection, proof_lines, unknown};
 use super::start::{serves, serving};
 use super::trial::{ELECTION, STRING, Trial};
 use super::votes::answers_votes;
-use crate::student::ALL;
-use crate::student::history::Exchange;
-use crate::student::rules::{ANSWERS, MAJORITY, ProofLine, REACHES};
-use crate::student::world::World;
+use crate::exam::student::ALL;
+use crate::exam::student::history::Exchange;
+use crate::exam::student::rules::{ANSWERS, MAJORITY, ProofLine, REACHES};
+use crate::exam::student::world::World;
 
 /// The lab's election timeouts and times between heartbeats, in seconds, with some margin for the calls.
 const TIMEOUTS: Range<f64> = 5.5..11.0;

@@ -5,10 +5,10 @@ use std::time::Instant;
 use raft_lab::types::NodeId;
 
 use super::result::Fail;
-use crate::student::history::LineRef;
-use crate::student::page_writer::verdict;
-use crate::student::rules::{BrokenRule, ProofLine};
-use crate::student::world::player::StudentPlayer;
+use crate::exam::student::history::LineRef;
+use crate::exam::student::page_writer::verdict;
+use crate::exam::student::rules::{BrokenRule, ProofLine};
+use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
 /// Deletes lines that the story does not need to show the FAIL, until this time.

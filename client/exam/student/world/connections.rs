@@ -6,8 +6,8 @@ use raft_lab::play::Direction;
 use raft_lab::play::network::Pending;
 use raft_lab::types::NodeId;
 
-use crate::student::history::Who;
-use crate::student::message::HttpMessage;
+use crate::exam::student::history::Who;
+use crate::exam::student::message::HttpMessage;
 
 /// The lab's port.
 pub const PORT: u16 = 1234;
@@ -77,7 +77,7 @@ pub struct HeldMessage {
     pub from: NodeId,
     pub to: NodeId,
     pub kind: MessageKind,
-    /// The number of its [`Exchange`](crate::student::history::Exchange).
+    /// The number of its [`Exchange`](crate::exam::student::history::Exchange).
     pub call: usize,
     /// The round in which it arrives, if the story lets time pass for all nodes.
     pub arrives: u64,

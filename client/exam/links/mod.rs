@@ -1,0 +1,2 @@
+pub mod check;
+mod mail;
