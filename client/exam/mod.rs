@@ -1,5 +1,12 @@
-pub mod cluster;
-pub mod grading;
-pub mod links;
-pub mod play;
-pub mod student;
+mod cluster;
+mod csv;
+mod grading;
+mod links;
+mod play;
+mod stories;
+mod student;
+
+pub use cluster::run_cluster;
+pub use grading::grade;
+pub use links::check_links;
+pub use play::play;

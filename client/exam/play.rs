@@ -4,17 +4,18 @@ use std::fs::File;
 use std::io;
 use std::path::{self, Path};
 
+use crate::exam::stories::STUDENT;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::BrokenRule;
 use crate::exam::student::world::player::StudentPlayer;
 use crate::page::play::Player;
 use crate::server;
-use crate::stories::{self, STUDENT, link};
+use crate::stories::{self, link};
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 
-pub fn run(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
+pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let cannot = |error: io::Error| Failure::Usage(format!("{file}: {}", container::why(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(cannot)?;
     if arguments.has("--csv") || (arguments.has("--json") && story != ["-"]) {

@@ -92,7 +92,7 @@ mod tests {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
         for ((name, _), address) in LEVELS.iter().zip(links) {
-            let story = link::story(address).unwrap();
+            let story = link::find(address, &[LEVELS]).unwrap();
             assert_eq!(find(&story).map(|(level, _)| level), Ok(*name), "{address}");
             let (words, rest) = story.split_once('\n').unwrap();
             let corrected = format!("{}\n{rest}", words.replace(": ", ": Once more. "));

@@ -3,8 +3,7 @@
 //! It has only letters, digits, `.`, `-` and `_`: mail programs, chats and wikis cut off a link at other characters, or
 //! change them. `..` ends a line, `.` is a space, `-to-` is `->`, and `_22` is the byte 22 (hexadecimal).
 
-use super::level::LEVELS;
-use super::{NamedStory, PAGE};
+use super::NamedStory;
 
 /// Invisible characters that some programs put into long words, so that a line can break there.
 pub const INVISIBLE: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
@@ -46,12 +45,8 @@ pub fn address(story: &str) -> String {
     }
 }
 
-/// The story of a link, which is the text after `#`. `None`: the link is damaged.
-pub fn story(address: &str) -> Option<String> {
-    find(address, &[PAGE, LEVELS])
-}
-
-/// The story of a link that may also be the name of one of these stories.
+/// The story of a link, which is the text after `#`: an encoded story, or the name of one of the `named` stories.
+/// `None`: the link is damaged.
 pub fn find(address: &str, named: &[&[NamedStory]]) -> Option<String> {
     // Some programs encode its characters, and a sentence around the link may add others.
     let plain = decoded(address.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE, "");
@@ -62,11 +57,6 @@ pub fn find(address: &str, named: &[&[NamedStory]]) -> Option<String> {
     let Some(coded) = plain.strip_prefix(STORY) else { return earlier(address) };
     let lines = coded.split("..").map(|line| decoded(line.replace("-to-", "->").replace('.', " ").as_bytes(), b'_'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
-}
-
-/// Whether a link of this version can have this character.
-pub fn is_sign(sign: char) -> bool {
-    sign.is_ascii_alphanumeric() || "._-".contains(sign)
 }
 
 /// The story of a link from an earlier version, like `lab+3;timer+1;deliver+1~2`.
@@ -95,6 +85,10 @@ pub fn decoded_bytes(mut coded: &[u8], sign: u8) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn story(address: &str) -> Option<String> {
+        find(address, &[])
+    }
 
     /// Terminals, mail programs, wikis and chats cut off a link at other signs, or write them in another way.
     #[test]

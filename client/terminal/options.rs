@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::env::{self, VarError};
+use std::path::Path;
 use std::slice;
 use std::time::Duration;
 
@@ -160,6 +161,12 @@ impl Arguments {
             Some(word) => Err(Failure::Usage(format!("unexpected argument {word:?}; {command} takes none"))),
         }
     }
+}
+
+/// Whether this is the name of a Python file. Some course systems add `.txt` to it.
+pub fn is_python(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    name.ends_with(".py") || name.ends_with(".py.txt")
 }
 
 /// `given` as a whole number from `low` to `high`; `name` is its name in the error.

@@ -27,7 +27,7 @@ use student_nodes::{FRAME, StudentNodes};
 /// After this many updates of the page the run is judged.
 const FRAMES: u32 = 20;
 
-pub fn run(file: &str, arguments: &Arguments) -> Result<(), Failure> {
+pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let wrong = |error| Failure::Usage(format!("{file}: {error}"));
     let path = path::absolute(file).and_then(|path| fs::read(&path).map(|_| path)).map_err(wrong)?;
     let (colors, python) = (palette::chosen(arguments)?, Python::get("cluster FILE")?);

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::checks::{Check, Grade, Group, JudgedCheck};
 use super::result::{Fail, Objection};
-use crate::exam::student::is_python;
+use crate::exam::csv;
 use crate::stories::link;
 use crate::terminal::container::is_here;
-use crate::terminal::csv;
+use crate::terminal::options::is_python;
 use crate::terminal::shell::{this_program, word};
 
 /// The command that shows a story with the exam's container, as in client/docs/exam.md.

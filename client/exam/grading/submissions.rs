@@ -7,8 +7,8 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use crate::exam::student::is_python;
 use crate::terminal::container;
+use crate::terminal::options::is_python;
 use crate::terminal::output::Failure;
 
 /// Each node defines this method. A student's other files do not contain its name.

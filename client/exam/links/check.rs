@@ -1,5 +1,4 @@
-//! `client play --check`: finds links to solutions in mails, chats and spreadsheets, and says how good each solution
-//! is.
+//! Finds links to solutions in mails, chats and spreadsheets, and says how good each solution is.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -8,9 +7,10 @@ use raft_lab::play::{self, Score};
 use raft_lab::text::shorten;
 
 use super::mail;
-use crate::stories::level::find;
-use crate::stories::link::{self, INVISIBLE, STORY, is_sign};
-use crate::terminal::csv;
+use crate::exam::csv;
+use crate::stories::PAGE;
+use crate::stories::level::{LEVELS, find};
+use crate::stories::link::{self, INVISIBLE, STORY};
 use crate::terminal::output::report;
 use crate::terminal::width::columns_of;
 
@@ -56,7 +56,7 @@ pub fn table(text: &str, for_spreadsheet: bool) -> String {
 fn row(HandedIn { name, address }: HandedIn) -> CheckedLink {
     let none = |words: String| CheckedLink { name: name.clone(), level: "-", score: None, words };
     let Some(address) = address else { return none("no link".to_string()) };
-    let Some(story) = link::story(&address) else { return none("the link is damaged".to_string()) };
+    let Some(story) = story_of(&address) else { return none("the link is damaged".to_string()) };
     let (level, fewest) = match find(&story) {
         Ok(found) => found,
         Err(why) => return none(why),
@@ -155,9 +155,18 @@ fn story_at_end(line: &str) -> Option<String> {
     (after.is_empty() && address.starts_with(STORY)).then_some(address)
 }
 
+fn story_of(address: &str) -> Option<String> {
+    link::find(address, &[PAGE, LEVELS])
+}
+
+/// Whether a link of this version can have this character.
+fn is_sign(sign: char) -> bool {
+    sign.is_ascii_alphanumeric() || "._-".contains(sign)
+}
+
 /// Does the line end with a story that can be read to its end?
 fn has_story(line: &str) -> bool {
-    let story = story_at_end(line).and_then(|address| link::story(&address));
+    let story = story_at_end(line).and_then(|address| story_of(&address));
     story.is_some_and(|story| play::Story::read(&story).wrong.is_none())
 }
 

@@ -19,14 +19,6 @@ pub mod stopwatch;
 mod traceback;
 pub mod world;
 
-use std::path::Path;
-
 use raft_lab::types::NodeId;
 
 pub const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-
-/// Whether this is the name of a Python file. Some course systems add `.txt` to it.
-pub fn is_python(file: &Path) -> bool {
-    let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    name.ends_with(".py") || name.ends_with(".py.txt")
-}

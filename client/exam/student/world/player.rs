@@ -11,13 +11,14 @@ use super::claims::CallClaim;
 use super::connections::MessageKind;
 use super::version::version;
 use super::{Halt, World};
+use crate::exam::stories::STUDENT;
 use crate::exam::student::ALL;
 use crate::exam::student::page_writer::verdict;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::BrokenRule;
 use crate::page::line::TapeLine;
 use crate::page::play::{self, Player, claimed, told};
-use crate::stories::{self, STUDENT};
+use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 

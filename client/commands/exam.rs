@@ -1,0 +1,49 @@
+//! `client exam`: tests a student's Python file.
+
+use crate::exam;
+use crate::terminal::options::{Command, Needs};
+
+pub const COMMAND: Command = Command {
+    usage: "exam FILE…",
+    summary: "Test your own Python node",
+    help: "Run your Python file as three nodes and test it: first with the four runs of
+the Raft lab, then with harder cases. For each failure, the report shows the
+requirement, the calls to your node that violate it, a hint, and a command to
+replay the failure in the browser.
+
+If FILE is a directory, its Python files (.py, or renamed to .py.txt) are
+tested. If no name ends with .py, each subdirectory also counts as one student's
+submission.
+
+Options:
+  --only CHECKS   Run only these checks, like votes,majority
+  --save DIR      Save each failure as a standalone web page in DIR
+  --csv FILE      Write the results as CSV. With -, the CSV goes to standard
+                  output and the reports go to standard error
+
+Examples:
+  client exam node_JaneDoe.py
+  client exam --only votes node_JaneDoe.py
+  client exam --csv grades.csv handed-in
+
+Results:
+  ok     The check passed
+  FAIL   The node does not meet a requirement of the lab
+  note   The node breaks a Raft rule that the lab does not require; not graded
+  -      The check has no result; the report says why
+
+Exit codes: 0 all passed, 1 a check failed, 2 usage error or no python3,
+3 a check has no result.
+
+Requires python3. On Windows, use WSL. The file runs with your permissions, so
+test untrusted files in a container, as described in client/docs/exam.md.
+",
+    flags: &[
+        ("--only", Some("CHECKS")),
+        ("--csv", Some("FILE")),
+        ("--save", Some("DIR")),
+        ("--jobs", Some("N")),
+        ("--real-time", None),
+    ],
+    run: Needs::Alone(|_, arguments| exam::grade(arguments)),
+};
