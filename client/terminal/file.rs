@@ -127,6 +127,7 @@ impl Written {
     }
 
     /// Puts a byte order mark before a text that is not plain ASCII. Without it Excel does not read it as UTF-8.
+    #[cfg_attr(not(feature = "exam"), allow(dead_code))]
     pub fn mark(&mut self) -> Result<(), Failure> {
         let done = match &mut self.destination {
             Destination::Replaced(_, _, text) if !text.is_ascii() => {

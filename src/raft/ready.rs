@@ -257,6 +257,7 @@ impl Gathered {
 
 /// For the simulation's judge, which looks at a finished step, and for the bug that it plants in the driver.
 #[cfg(test)]
+#[cfg(feature = "client")]
 impl Ready {
     /// Does it change what is on disk?
     pub(crate) fn writes(&self) -> bool {
@@ -273,6 +274,7 @@ impl Ready {
 }
 
 #[cfg(test)]
+#[cfg(feature = "client")]
 impl Unsynced {
     /// The messages, before the disk has what they promise: a bug that the simulation plants.
     pub(crate) fn speak_before_sync(&mut self) -> Vec<(NodeId, Message)> {

@@ -165,11 +165,13 @@ pub struct Raft {
 
 /// Bugs that no rule can hold: the simulation plants them around a step.
 #[cfg(test)]
+#[cfg(feature = "client")]
 #[path = "../../tests/simulation/planted.rs"]
 mod planted;
 
 /// The part of the state that decides what a node does next: the search through all stories compares nodes by it.
 #[cfg(test)]
+#[cfg(feature = "client")]
 #[path = "../../tests/search/likeness.rs"]
 mod likeness;
 

@@ -323,7 +323,8 @@ impl Answer {
     }
 
     /// Has the node given up reading a request, for lack of time or memory? The same line may succeed later.
-    pub(crate) fn is_incomplete_request(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_incomplete_request(&self) -> bool {
         let Answer::Error { code: ErrorCode::BadRequest, text } = self else { return false };
         text.ends_with(UNFINISHED_LINE) || *text == LineError::NoRoom.to_string()
     }

@@ -1,0 +1,68 @@
+//! Builds the node and the client in copies of the project from which the optional folders are deleted:
+//! `cargo test --test parts -- --ignored`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+/// A copy of the project, built without the default features.
+struct Build(PathBuf);
+
+impl Build {
+    /// The programs and their unit tests must compile without a warning.
+    fn new(name: &str, features: &str, deleted: &[&str]) -> Build {
+        let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
+        let _ = fs::remove_dir_all(&root);
+        fs::create_dir_all(&root).unwrap();
+        for path in ["Cargo.toml", "Cargo.lock", "src", "client", "tests"] {
+            copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path), &root.join(path));
+        }
+        for folder in deleted {
+            fs::remove_dir_all(root.join(folder)).unwrap();
+        }
+        for command in ["build", "check --lib --bins --profile test"] {
+            let mut cargo = Command::new(env!("CARGO"));
+            cargo.args(command.split(' ')).args(["--locked", "--no-default-features", "--features", features]);
+            cargo.env("RUSTFLAGS", "-D warnings").env("CARGO_INCREMENTAL", "0");
+            let output = cargo.env("CARGO_TARGET_DIR", root.join("target")).current_dir(&root).output().unwrap();
+            assert!(output.status.success(), "cargo {command}:\n{}", String::from_utf8_lossy(&output.stderr));
+        }
+        Build(root)
+    }
+
+    fn run(&self, program: &str, arguments: &str) -> Output {
+        let mut command = Command::new(self.0.join("target/debug").join(program));
+        command.args(arguments.split(' ')).stdin(Stdio::null()).output().unwrap()
+    }
+}
+
+fn copy(from: &Path, to: &Path) {
+    if from.is_dir() {
+        fs::create_dir(to).unwrap();
+        for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+            copy(&entry.path(), &to.join(entry.file_name()));
+        }
+    } else {
+        fs::copy(from, to).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn the_node_builds_without_the_client() {
+    let output = Build::new("node", "", &["client", "src/tools"]).run("node", "--version");
+    assert!(output.status.success() && output.stdout.starts_with(b"node (raft-lab)"), "{output:?}");
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn the_client_builds_without_the_exam() {
+    let build = Build::new("client", "client", &["client/exam"]);
+    let output = build.run("client", "scenario typical-run");
+    assert!(output.status.success(), "{output:?}");
+    for arguments in ["exam node.py", "play node.py", "cluster node.py", "play --check links.txt"] {
+        let output = build.run("client", arguments);
+        let names_the_feature = String::from_utf8_lossy(&output.stderr).contains("--features exam");
+        assert!(output.status.code() == Some(2) && names_the_feature, "{arguments}: {output:?}");
+    }
+}
