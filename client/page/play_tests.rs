@@ -175,10 +175,10 @@ fn the_manual_has_all_commands() {
     let cell = |support| match support {
         play::Support::Same => "the same",
         play::Support::Differs(text) => text,
-        play::Support::Unsupported => "not possible",
+        play::Support::Unsupported => play::NEVER,
     };
     for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
-        let does = [in_virtual_time.unwrap_or("not possible"), cell(with_processes), cell(with_student)];
+        let does = [in_virtual_time.unwrap_or(play::NEVER), cell(with_processes), cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), does.join(" | "));
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }

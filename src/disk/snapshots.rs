@@ -12,8 +12,8 @@ use crate::store::Store;
 use crate::store::snapshot::{self, SnapshotError};
 use crate::text::checksum::crc32;
 use crate::text::unpoisoned;
-use crate::types::SnapshotMeta;
 use crate::types::message::StoreChunk;
+use crate::types::{Identity, SnapshotMeta};
 
 /// How much of a snapshot is read at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -268,6 +268,11 @@ impl Stored {
     /// The state machine that it holds.
     pub fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// The cluster and the disks, as recorded in the log that it replaces.
+    pub fn identity(&self) -> &Identity {
+        self.store.identity()
     }
 }
 

@@ -7,6 +7,7 @@
 mod compose;
 mod http;
 mod later;
+mod library;
 mod lines;
 mod programs;
 mod stories;

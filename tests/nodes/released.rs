@@ -157,17 +157,19 @@ fn a_disk_that_is_lost_at_an_update_is_noticed() {
     holds_all(&lab, &folder, &[]);
 }
 
-/// The manual's table has a row for each stored release, and its last row is this version.
+/// The table in tests/README.md has a row for each stored release, and its last row is this version.
 #[test]
 fn the_table_of_releases_ends_with_this_version() {
     let rows =
-        include_str!("../../client/docs/data.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
+        include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     let rows: Vec<Vec<&str>> =
         rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
     for folder in folders(&released()) {
-        assert!(rows.iter().any(|row| folder.ends_with(row[1])), "client/docs/data.md lacks {}", folder.display());
+        assert!(rows.iter().any(|row| folder.ends_with(row[1])), "tests/README.md lacks {}", folder.display());
     }
-    let [earlier @ .., last] = &rows[..] else { panic!("client/docs/data.md has no table of releases") };
+    let [earlier @ .., last] = &rows[..] else { panic!("tests/README.md has no table of releases") };
     assert_eq!([last[0], last[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier.iter().all(|row| row[0] != last[0]), "an earlier release has the same version");
+    let upgrades = include_str!("../../client/docs/data.md");
+    assert!(upgrades.contains(&format!("\n| {} | ", last[2])), "client/docs/data.md lacks format {}", last[2]);
 }

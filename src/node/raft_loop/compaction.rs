@@ -154,7 +154,7 @@ impl Compaction {
             Received::Whole(stored) => {
                 let (store, raft) = (&replica.store, &replica.raft);
                 let goes_on = stored.store().goes_on_from(store, raft.committed_after(store.last_applied()));
-                let identity = stored.store().identity().clone();
+                let identity = stored.identity().clone();
                 self.stored.push(*stored);
                 Input::SnapshotStored { meta, identity, goes_on }
             }

@@ -20,6 +20,9 @@ pub enum Support {
     Unsupported,
 }
 
+/// The text of the manual for an unsupported command.
+pub const NEVER: &str = "not possible";
+
 impl CommandHelp {
     /// What the command does with a student's nodes. `None`: they do not have it.
     pub fn for_student(&self) -> Option<&'static str> {

@@ -53,9 +53,10 @@ use std::time::Duration;
 pub use claims::{Claim, Finding, fixed_words};
 pub use entries::Entries;
 pub use goal::Score;
-pub use help::{COMMANDS, CommandHelp, Support};
+pub use help::{COMMANDS, CommandHelp, NEVER, Support};
 pub use instruction::{Instruction, Manner};
 pub use members::{Direction, Members, Messages, ReadClaim};
+pub use network::InFlight;
 pub use state::ClientAnswer;
 
 use crate::event::mark::Marker;
@@ -64,7 +65,7 @@ use crate::text::checksum::crc32;
 use crate::text::{TimeOfDay, shorten};
 use crate::types::NodeId;
 use goal::{Goal, MAX_GOALS};
-use network::{InFlight, MessageLog};
+use network::MessageLog;
 use starts::START;
 use state::{TraceItem, VirtualCluster};
 

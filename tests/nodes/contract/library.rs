@@ -1,0 +1,15 @@
+//! Public items of the library that have moved, under each path that a release had for them.
+
+use raft_lab::disk::Stored;
+use raft_lab::types::Identity;
+use raft_lab::{play, session, verify};
+
+#[test]
+fn released_paths_still_compile() {
+    let run = play::story("lab 3\ntimer 1");
+    let messages: &[play::InFlight] = &run.messages;
+    let _: &[play::network::InFlight] = messages;
+    let _: fn(&Stored) -> &Identity = Stored::identity;
+    let _ = (session::endpoints::Whom::Leader, verify::property::Property::ALL);
+    assert_eq!((messages.len(), play::NEVER), (2, "not possible"));
+}
