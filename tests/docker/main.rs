@@ -130,11 +130,12 @@ server.serve_forever()
     let written = written.and_then(|()| write("broken.py", node("True")));
     written.unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
 
-    let page = include_str!("../../client/docs/teachers.md");
-    let commands: Vec<_> =
-        page.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect();
-    let [image, anywhere, linux] = commands[..] else { panic!("{commands:?}") };
-    assert_eq!(linux.replace("-u \"$(id -u)\" ", ""), anywhere);
+    let pages = [include_str!("../../client/docs/exam.md"), include_str!("../../client/docs/teachers.md")];
+    let [exam, teachers] = pages.map(|page| {
+        page.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
+    });
+    let ([image, ..], [anywhere, linux]) = (&exam[..], &teachers[..]) else { panic!("{exam:?} {teachers:?}") };
+    assert_eq!(linux.replace("-u \"$(id -u)\" ", ""), *anywhere);
     build();
     let built = in_shell(image, "");
     assert!(built.status.success(), "{built:?}");
@@ -150,7 +151,7 @@ server.serve_forever()
     // What shows a FAIL is a command of the manual, with a story.
     let see = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = see.unwrap_or_else(|| panic!("{report}"));
-    assert!(include_str!("../../client/docs/exam.md").contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
+    assert!(pages[0].contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
     // Its Python holds a node, too.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
