@@ -1,3 +1,30 @@
+//! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the levels.
+//!
+//! This part is optional. To delete its folder, also remove `exam` from the default features in `Cargo.toml`. The
+//! client calls only the four functions that this module exports.
+//!
+//! # Where a result is decided
+//!
+//! - `student/rules.rs` finds violations in the calls between a student's nodes, for the exam and for the page. For
+//!   example, `two_votes` decides that a node votes twice in a term.
+//! - `grading/checks.rs` lists the checks of `client exam`. A check provokes a situation, and then looks at the calls:
+//!   `grading/votes.rs` asks a node for two votes in one term, and calls `two_votes`.
+//!
+//! # Modules: each uses only modules below it
+//!
+//! ```text
+//! module    contains                                                     uses
+//! grading/  `client exam`: the checks, the reports, the table of grades  student csv.rs
+//! cluster/  `client cluster FILE.py`: a student's nodes in real time     student
+//! play.rs   `client play FILE.py`: a student's nodes, step by step       student stories
+//! links/    `client play --check`: solutions to the levels               csv.rs
+//! student/  runs a Python file as three nodes, and records their calls   stories
+//! stories/  the built-in stories for a student's nodes                   -
+//! csv.rs    rows for a spreadsheet                                       -
+//! ```
+//!
+//! `Dockerfile` builds an image with the client and Python.
+
 mod cluster;
 mod csv;
 mod grading;

@@ -1,3 +1,11 @@
+//! The library's part of the client. The node does not use it, and it is built only with the feature `client`.
+//!
+//! - [`session`]: what a client does with a node's answer: which node to ask next, and when to retry.
+//! - [`verify`]: checks the log output of a run against the rules of Raft.
+//! - [`play`]: a cluster in virtual time that follows a *story*, a script with one step per line.
+//!
+//! Programs use them as `raft_lab::session`, `raft_lab::verify` and `raft_lab::play`.
+
 pub mod play;
 pub mod session;
 pub mod verify;

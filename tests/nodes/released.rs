@@ -160,8 +160,7 @@ fn a_disk_that_is_lost_at_an_update_is_noticed() {
 /// The table in tests/README.md has a row for each stored release, and its last row is this version.
 #[test]
 fn the_table_of_releases_ends_with_this_version() {
-    let rows =
-        include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
+    let rows = include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     let rows: Vec<Vec<&str>> =
         rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
     for folder in folders(&released()) {

@@ -3,9 +3,6 @@
 //! `submissions` finds the files, and `queue` runs the checks on them. `checks` lists all checks; `start`, `runs`,
 //! `same_log`, `votes` and `single_node` implement them, and control the nodes through a `trial`. `report` prints the
 //! results, and `story` shortens the story that reproduces a FAIL.
-//!
-//! The rules that the live page checks as well, such as one vote per term, are in `client/exam/student/rules.rs`.
-//! The exam's image is built from `client/exam/Dockerfile`.
 
 mod checks;
 mod queue;
