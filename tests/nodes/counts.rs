@@ -131,6 +131,10 @@ fn three_hundred_thousand_puts_on_a_hundred_keys() {
         let lines: String = (round * BATCH..(round + 1) * BATCH).map(put).collect();
         assert!(connection.send(&lines).is_ok());
         (0..BATCH).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
+        // Lines that this test has not read yet take memory in the node. Only an idle node's last line is a heartbeat.
+        for node in (1..=3).filter(|_| round % 20 == 0) {
+            lab.wait_until("its lines", || lab.last_line(node).contains(" HEARTBEAT ").then_some(()));
+        }
         looks.extend((round % 60 == 0).then(|| used(&lab)));
     }
     println!("KiB of memory and of disk, at each tenth: {looks:?}");

@@ -339,7 +339,11 @@ impl Lab {
         lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
 
-    /// The same with marks.
+    pub fn last_line(&self, node: usize) -> String {
+        lock(&self.nodes[node - 1].lines).last().cloned().unwrap_or_default()
+    }
+
+    /// [`Lab::lines`] with their marks.
     pub fn marked_lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).clone()
     }
