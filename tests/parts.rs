@@ -9,18 +9,18 @@ use std::process::{Command, Output, Stdio};
 struct Build(PathBuf);
 
 impl Build {
-    /// The programs and their unit tests must compile without a warning.
+    /// The programs and the tests that the features allow must compile without a warning.
     fn new(name: &str, features: &str, deleted: &[&str]) -> Build {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
-        for path in ["Cargo.toml", "Cargo.lock", "src", "client", "tests"] {
+        for path in "Cargo.toml Cargo.lock src client tests .ci docker-compose.yml Dockerfile README.md".split(' ') {
             copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path), &root.join(path));
         }
         for folder in deleted {
             fs::remove_dir_all(root.join(folder)).unwrap();
         }
-        for command in ["build", "check --lib --bins --profile test"] {
+        for command in ["build", "check --tests"] {
             let mut cargo = Command::new(env!("CARGO"));
             cargo.args(command.split(' ')).args(["--locked", "--no-default-features", "--features", features]);
             cargo.env("RUSTFLAGS", "-D warnings").env("CARGO_INCREMENTAL", "0");

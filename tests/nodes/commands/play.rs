@@ -31,6 +31,7 @@ fn a_page_behind_a_proxy_takes_the_named_host_and_no_other() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn a_file_whose_name_looks_like_a_link_is_a_file() {
     if !there_is("python3") {
         return;

@@ -20,6 +20,7 @@ const PAGES: [&str; 2] = [
 
 /// The shell gives the first name to the flag: `--csv node_*.py`.
 #[test]
+#[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn what_another_has_written_stays() {
     let dir = TempDir::new();
     let (place, folder) = (dir.path().join("split-vote"), dir.path().display().to_string());
@@ -56,6 +57,7 @@ fn what_another_has_written_stays() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn an_older_output_is_replaced_when_the_new_one_is_whole() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();

@@ -39,6 +39,7 @@ fn the_services_volumes_and_variables_of_compose() {
 }
 
 #[test]
+#[cfg(feature = "exam")]
 fn the_image_of_the_exam() {
     let text = include_str!("../../../client/exam/Dockerfile");
     for line in ["WORKDIR /files", "ENTRYPOINT [\"client\", \"exam\"]", "CMD [\".\"]", "USER exam"] {

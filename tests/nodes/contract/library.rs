@@ -1,4 +1,4 @@
-//! Public items of the library that have moved, under each path that a release had for them.
+//! Public items of the library that a release had, but that have moved or that the project itself does not use.
 
 use raft_lab::disk::Stored;
 use raft_lab::types::Identity;
