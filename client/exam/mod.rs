@@ -1,7 +1,8 @@
 //! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the levels.
 //!
-//! This part is optional. To delete its folder, also remove `exam` from the default features in `Cargo.toml`. The
-//! client calls only the four functions that this module exports.
+//! This part is optional: the rest of the client calls only the four functions that this module exports. To remove it,
+//! delete this folder, and take `exam` out of the default features in `Cargo.toml`. `tests/tidy.rs` and `.ci/lint` then
+//! report the remaining references to it.
 //!
 //! # Where a result is decided
 //!
@@ -23,7 +24,8 @@
 //! csv.rs    rows for a spreadsheet                                       -
 //! ```
 //!
-//! `Dockerfile` builds an image with the client and Python.
+//! `Dockerfile` builds an image with the client and Python. The help and the flags are in `client/commands`. The page
+//! and the syntax of stories are shared with the project's own nodes, so they are outside this folder, too.
 
 mod cluster;
 mod csv;

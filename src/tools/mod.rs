@@ -1,7 +1,7 @@
-//! The library's part of the client. The node does not use it, and it is built only with the feature `client`.
+//! Library code that only the client uses. It is built with the feature `client`.
 //!
 //! - [`session`]: what a client does with a node's answer: which node to ask next, and when to retry.
-//! - [`verify`]: checks the log output of a run against the rules of Raft.
+//! - [`verify`]: checks the log output of a run against the rules of Raft. It shares no code with the algorithm.
 //! - [`play`]: a cluster in virtual time that follows a *story*, a script with one step per line.
 //!
 //! Programs use them as `raft_lab::session`, `raft_lab::verify` and `raft_lab::play`.
