@@ -1,8 +1,8 @@
 //! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the levels.
 //!
 //! This part is optional: the rest of the client calls only the four functions that this module exports. To remove it,
-//! delete this folder, and take `exam` out of the default features in `Cargo.toml`. `tests/tidy.rs` and `.ci/lint` then
-//! report the remaining references to it.
+//! delete this folder, and take `exam` out of the default features in `Cargo.toml`. The lab and its tests still work;
+//! only the checks of the repository, `tests/tidy.rs` and `.ci/run`, expect the folder.
 //!
 //! # Where a result is decided
 //!
