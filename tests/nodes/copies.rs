@@ -19,8 +19,8 @@ fn restore(lab: &mut Lab, backup: &TempDir) {
     }
 }
 
-/// The copy of node_3 is the newest. The two others elect a leader before it starts. Then the steps of client/docs/data.md,
-/// "Copies of a running cluster", bring everything back.
+/// The copy of node_3 is the newest. The two others elect a leader before it starts. Then the steps of
+/// client/docs/data.md, "Copies of a running cluster", bring everything back.
 fn copies_of_a_running_cluster(snapshot_log_bytes: &str) {
     let mut lab = Lab::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
     lab.wait_for_trust();
