@@ -98,7 +98,10 @@ impl Trust {
         let node = from.node;
         let Some(why) = self.distrust(from, message.map_or(0, Message::shown_term), log) else {
             self.strangers.remove(&node);
-            let before = self.last_hello.insert(node, *from);
+            let before = self.last_hello.get(&node).copied();
+            // A peer has two connections, so its hello from before a readmission may arrive after the new one.
+            let newer = before.filter(|before| before.disk.id == from.disk.id && before.disk.since > from.disk.since);
+            self.last_hello.insert(node, newer.unwrap_or(*from));
             if before.is_none_or(|before| before.disk.id == from.disk.id) {
                 return Standing::Trusted;
             }
@@ -349,5 +352,27 @@ impl Trust {
 
     fn unnamed(&self, node: NodeId) -> Option<Distrust> {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::rules::Paper;
+
+    #[test]
+    fn a_late_hello_does_not_undo_a_readmission() {
+        let (cluster, log) = (Some(ClusterId(1)), DiskEntries::new());
+        let hello =
+            |node, since| Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } };
+        let (own, unaware, aware) = (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
+        let disks = [own, aware].map(|hello| (hello.node, hello.disk)).into();
+        let mut trust = Trust::new(own, Identity { cluster, disks }, &Paper);
+        trust.hear(&unaware, None, &log);
+        assert_eq!(trust.untrusted(&log), [(NodeId(2), Distrust::BeingReadmitted)]);
+        for hello in [aware, unaware] {
+            trust.hear(&hello, None, &log);
+            assert_eq!(trust.untrusted(&log), []);
+        }
     }
 }
