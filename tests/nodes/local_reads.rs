@@ -103,7 +103,10 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
 #[test]
 fn a_stale_read_leaves_an_untrusted_node() {
     let (mut lab, log) = with_data(&[]);
-    let is_skipped = |lab: &Lab, log: &str| {
+    let is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
+        // A node forgets a peer's refusal when it connects to that peer, and is refused again at its next message.
+        let connected = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
+        lab.wait_until("its connections", || connected().filter(|count| *count == peers_up));
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
         played::done(&client(lab, &["log", "--stale"]), log);
     };
@@ -111,7 +114,7 @@ fn a_stale_read_leaves_an_untrusted_node() {
     lab.kill(1);
     fs::rename(&own, &old).unwrap();
     lab.start_node(1);
-    is_skipped(&lab, &log);
+    is_skipped(&lab, 2, &log);
     lab.readmit(1);
     append_everywhere(&lab, "newer");
     let log = lab.wait_for_equal_logs().join("\n") + "\n";
@@ -121,7 +124,7 @@ fn a_stale_read_leaves_an_untrusted_node() {
     fs::remove_dir_all(&own).and_then(|()| fs::rename(&old, &own)).unwrap();
     lab.kill(3);
     lab.start_node(1);
-    is_skipped(&lab, &log);
+    is_skipped(&lab, 1, &log);
 }
 
 #[test]
