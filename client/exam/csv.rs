@@ -1,4 +1,4 @@
-//! Tables for spreadsheets.
+//! Formats CSV rows.
 
 /// A row, as in RFC 4180.
 pub fn row(cells: &[impl AsRef<str>]) -> String {

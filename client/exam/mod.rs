@@ -1,15 +1,15 @@
-//! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the levels.
+//! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the Play levels.
 //!
-//! This part is optional: the rest of the client calls only the four functions that this module exports. To remove it,
-//! delete this folder, and take `exam` out of the default features in `Cargo.toml`. The lab and its tests still work;
-//! only the checks of the repository, `tests/tidy.rs` and `.ci/run`, expect the folder.
+//! This module is optional: the rest of the client calls only the four functions that it exports. To remove it, delete
+//! this directory and remove `exam` from the default features in `Cargo.toml`. The lab and its tests still work. Only
+//! the repository checks, `tests/tidy.rs` and `.ci/run`, expect the directory.
 //!
-//! # Where a result is decided
+//! # Where results are decided
 //!
-//! - `student/rules.rs` finds violations in the calls between a student's nodes, for the exam and for the page. For
-//!   example, `two_votes` decides that a node votes twice in a term.
-//! - `grading/checks.rs` lists the checks of `client exam`. A check provokes a situation, and then looks at the calls:
-//!   `grading/votes.rs` asks a node for two votes in one term, and calls `two_votes`.
+//! - `student/rules.rs` finds rule violations in the calls between a student's nodes, for both the exam and the page.
+//!   For example, `check_double_vote` detects a node that votes twice in a term.
+//! - `grading/checks.rs` lists the checks of `client exam`. A check sets up a situation and then inspects the calls.
+//!   For example, `grading/votes.rs` requests two votes in one term and then calls `check_double_vote`.
 //!
 //! # Modules: each uses only modules below it
 //!
@@ -24,8 +24,8 @@
 //! csv.rs    rows for a spreadsheet                                       -
 //! ```
 //!
-//! `Dockerfile` builds an image with the client and Python. The help and the flags are in `client/commands`. The page
-//! and the syntax of stories are shared with the project's own nodes, so they are outside this folder, too.
+//! `Dockerfile` builds an image with the client and Python. The help text and flags are in `client/commands`. The page
+//! and the story syntax are shared with the Rust nodes, so they are also outside this directory.
 
 mod cluster;
 mod csv;

@@ -1,4 +1,4 @@
-//! `client play FILE.py`: a student's own file as three nodes whose time stands still.
+//! `client play FILE.py`: runs a student's file as three nodes in virtual time, controlled by a story.
 
 use std::fs::File;
 use std::io;

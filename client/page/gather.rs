@@ -1,4 +1,4 @@
-//! Puts the lines of all nodes into one order, and appends them to the [`Tape`]. A single thread does this.
+//! Merges the log lines of all nodes into one order and appends them to the [`Tape`], on a single thread.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};

@@ -1,4 +1,4 @@
-//! `client cluster FILE.py`: a student's own file as the three nodes of the lab, with the page.
+//! `client cluster FILE.py`: runs a student's file as the lab's three nodes in real time, and serves the live page.
 
 mod student_nodes;
 

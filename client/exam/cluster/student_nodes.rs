@@ -1,4 +1,4 @@
-//! Carries out the buttons of the live page on a student's nodes: appends, faults and the split vote.
+//! Implements the live page's buttons for a student's nodes: appends, faults and the split vote.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;

@@ -1,4 +1,4 @@
-//! Lists all checks of the exam, each with its name and its function.
+//! Lists the checks of the exam, and maps their results to grades.
 
 use std::fmt;
 

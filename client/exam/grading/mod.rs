@@ -1,8 +1,8 @@
-//! `client exam`: judges a student's own node, one Python file, by the calls between three nodes that run it.
+//! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
-//! `submissions` finds the files, and `queue` runs the checks on them. `checks` lists all checks; `start`, `runs`,
-//! `same_log`, `votes` and `single_node` implement them, and control the nodes through a `trial`. `report` prints the
-//! results, and `story` shortens the story that reproduces a FAIL.
+//! `submissions` finds the files, and `queue` runs the checks on them. The checks are listed in `checks` and
+//! implemented in `start`, `runs`, `same_log`, `votes` and `single_node`. They control the nodes through `trial`.
+//! `report` formats the results, and `story` shrinks the story that reproduces a failed check.
 
 mod checks;
 mod queue;

@@ -1,4 +1,4 @@
-//! Plays the checks in several threads, each with its own held world (see `student/world/mod.rs`).
+//! Runs the checks on a pool of threads. Each thread has its own `World` (see `student/world/mod.rs`).
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};

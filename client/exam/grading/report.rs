@@ -1,4 +1,4 @@
-//! Formats the report on a file, with the proof of each FAIL, and the rows of the spreadsheet.
+//! Formats the results for a file: the text report, with the evidence for each failed check, and the CSV row.
 
 use std::fmt::Write;
 use std::path::Path;

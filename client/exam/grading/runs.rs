@@ -1,4 +1,4 @@
-//! Implements the checks that run three nodes of the student, among them the lab's four runs.
+//! Checks that run a student's file as a three-node cluster, including the four scenarios that the lab requires.
 
 use std::ops::Range;
 

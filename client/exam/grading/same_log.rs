@@ -1,5 +1,5 @@
-//! Checks that all nodes keep the same strings. The lab has no call that reads the log, so the exam searches the memory
-//! and the files of each node for them, see `student/held/memory.py`.
+//! Checks that all nodes store the same strings. The lab has no call to read the log, so the exam searches each node's
+//! memory and files for the strings (see `student/held/memory.py`).
 
 use raft_lab::types::NodeId;
 

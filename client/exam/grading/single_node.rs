@@ -1,5 +1,5 @@
-//! Implements the checks that run one node of the student. The exam answers for the other two, so it can choose the
-//! worst moments.
+//! Checks that run a single student node. The exam simulates the other two nodes, which lets it choose the worst-case
+//! timing.
 
 use raft_lab::types::NodeId;
 

@@ -1,4 +1,4 @@
-//! Checks that the nodes start. If they do not, it looks for the reason in the file.
+//! Checks that the nodes start, and diagnoses common reasons why they do not.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Shortens the story that reproduces a FAIL, and plays it for a saved page.
+//! Shrinks the story that reproduces a failed check, and replays it to build a saved page.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Finds the files to judge: those that the user names, or a folder with one folder per student.
+//! Finds the files to grade. Each argument is a file, a directory of files, or a directory of student directories.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

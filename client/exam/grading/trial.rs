@@ -1,5 +1,5 @@
-//! Controls the nodes during one check, and builds its FAIL. Each step is recorded as a line of a story, which `client
-//! play` can repeat.
+//! Drives the nodes during one check, and builds the failure report. Each step is recorded as a line of a story, so
+//! that `client play` can replay the check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Implements the checks that ask a student's node for votes.
+//! Checks how a student's node responds to vote requests.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;

@@ -1,4 +1,4 @@
-//! Finds links to solutions in mails, chats and spreadsheets, and says how good each solution is.
+//! Extracts solution links from emails, chats and spreadsheets, and scores each solution.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};

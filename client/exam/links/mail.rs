@@ -1,4 +1,4 @@
-//! Undoes what mail programs and mail filters do to a link: line breaks, and links that redirect through the filter.
+//! Restores links that a mail program has wrapped across lines, or that a mail filter has rewritten as redirects.
 
 use crate::stories::link::{decoded, decoded_bytes};
 use crate::terminal::width::columns_of;

@@ -1,4 +1,4 @@
-//! `client play --check`: grades the links that students hand in as solutions to the levels.
+//! `client play --check`: grades students' solutions to the Play levels, which they submit as links.
 
 mod check;
 mod mail;

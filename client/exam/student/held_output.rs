@@ -1,5 +1,5 @@
-//! Turns the output of a held node into events: printed lines and exceptions. `output.rs` reads the output of nodes
-//! that run in real time.
+//! Parses the output of a held node (one that runs in virtual time) into printed lines and exceptions. `output.rs` does
+//! the same for nodes that run in real time.
 
 use std::path::PathBuf;
 

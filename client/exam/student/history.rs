@@ -1,4 +1,4 @@
-//! What has happened in a run of a student's nodes: their calls, and what was done to them.
+//! Records the history of a run of a student's nodes: calls, starts, stops and injected faults.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! An HTTP message of a student's node.
+//! Reads and builds the HTTP messages that a student's nodes exchange.
 
 use std::io::{self, BufRead, Read};
 

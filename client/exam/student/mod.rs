@@ -1,11 +1,12 @@
-//! Runs a student's own node, one unchanged Python file, as three processes, and judges their calls.
+//! Runs a student's unmodified Python file as three nodes, and checks the calls between them.
 //!
-//! - In real time, for `client cluster`: `processes` starts the nodes, `lab_network.py` runs in them before the file,
-//!   `network` passes on their calls, `output` reads what they print.
-//! - In held time, which passes only when a story says so, for `client play` and `client exam`: `world` controls the
-//!   nodes, the Python modules in `held/` run in them before the file, `held_output` reads what they print.
-//! - For both: `message` reads HTTP, `traceback` an exception. `history` has what has happened, `rules` judges it, and
-//!   `page_writer` shows it.
+//! - Real time, for `client cluster`: `processes` starts the nodes, each of which loads `lab_network.py` before the
+//!   student's file. `network` relays their calls, and `output` reads their output.
+//! - Virtual time, for `client play` and `client exam`: the nodes are *held*, meaning that they run only when a story
+//!   advances time. `world` controls them, each loads the Python modules in `held/` before the student's file, and
+//!   `held_output` reads their output.
+//! - Both modes: `message` parses HTTP, and `traceback` parses exceptions. `history` records the run, `rules` checks
+//!   it, and `page_writer` converts it for the page.
 
 mod held_output;
 pub mod history;

@@ -1,7 +1,7 @@
-//! The network between nodes that run in real time. It passes on their calls, and records them.
+//! Relays and records the calls between nodes that run in real time.
 //!
-//! Before each connection, `lab_network.py` in the node tells the *directory* which node it calls. The connection
-//! itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
+//! Before a node opens a connection, its `lab_network.py` looks up the destination in the *directory*, a small name
+//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

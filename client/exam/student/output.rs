@@ -1,4 +1,4 @@
-//! Reads what the nodes print, line by line.
+//! Reads the output of nodes that run in real time, line by line.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};

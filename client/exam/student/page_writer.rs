@@ -1,4 +1,4 @@
-//! Turns the events of a student's nodes into lines for the page.
+//! Converts the events of a student's nodes into lines for the page.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Nodes that run in real time. Each is a process with its own folder and its own copy of the student's file, as in a
-//! container.
+//! Starts, pauses and stops nodes that run in real time. As in a container, each node is a process with its own
+//! directory and its own copy of the student's file.
 
 use std::collections::BTreeMap;
 use std::env;

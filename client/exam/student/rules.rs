@@ -1,5 +1,5 @@
-//! Finds the rules of the lab that a student's nodes break, for the exam and for the page. A rule counts as broken only
-//! if the calls prove it.
+//! Detects violations of the lab's rules by a student's nodes, for both the exam and the page. A violation is reported
+//! only if the recorded calls prove it.
 
 use std::collections::BTreeSet;
 use std::ops::RangeFrom;

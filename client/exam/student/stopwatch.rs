@@ -1,4 +1,4 @@
-//! The clock of nodes that run in real time: the seconds since the first one started.
+//! The clock for nodes that run in real time. It counts seconds since the first node started.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -1,4 +1,4 @@
-//! Reads Python's traceback of an exception from the lines that a node prints:
+//! Parses Python tracebacks in a node's output:
 //!
 //! ```text
 //! Traceback (most recent call last):
@@ -9,7 +9,7 @@
 //! socket.gaierror: [Errno -2] Name or service not known
 //! ```
 //!
-//! An exception group, as `asyncio.TaskGroup` raises it, has a traceback for each of its exceptions, behind a margin:
+//! An exception group, such as `asyncio.TaskGroup` raises, has one traceback per exception, each with a left margin:
 //!
 //! ```text
 //!   | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)

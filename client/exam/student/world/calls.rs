@@ -1,4 +1,4 @@
-//! The calls between held nodes: each message waits until the story delivers it or loses it.
+//! Routes calls between held nodes. Each message stays in flight until the story delivers or drops it.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, Manner};

@@ -1,4 +1,4 @@
-//! The claims of a story about a student's nodes, like `see 1: request_vote(1, 2) = True`.
+//! Parses and checks a story's claims (assertions) about a student's nodes, such as `see 1: request_vote(1, 2) = True`.
 
 use std::sync::Arc;
 

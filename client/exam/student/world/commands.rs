@@ -1,4 +1,4 @@
-//! Carries out the commands of a story with held nodes.
+//! Executes story commands on held nodes.
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, Messages, network};

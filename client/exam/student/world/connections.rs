@@ -1,4 +1,4 @@
-//! Connections between held nodes, and the messages on them.
+//! Defines the simulated connections between held nodes, and the messages they carry.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The control connection to a process of a held node. Its other end is `held/control.py`.
+//! The control connection to each process of a held node. The Python side is `held/control.py`.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

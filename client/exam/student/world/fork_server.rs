@@ -1,4 +1,5 @@
-//! Starts the held nodes through one Python process, `held/fork_server.py`. A fork of it is faster than a new Python.
+//! Starts held nodes by forking one Python process, `held/fork_server.py`. This is faster than starting a new
+//! interpreter for each node.
 
 use std::env;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Ends a story whose nodes send, print or run too much.
+//! Aborts a story whose nodes exceed the limits on messages, output or run time.
 
 use super::{Counts, Halt, Limits, MB, World, not_held};
 

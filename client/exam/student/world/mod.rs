@@ -1,14 +1,14 @@
-//! A student's nodes in a *held* world: time passes only when a story says so, and each message between nodes waits
-//! until the story delivers it or loses it. So the same story always gives the same run.
+//! Runs a student's nodes deterministically, in virtual time. Such nodes are called *held*: time advances only when the
+//! story says so, and each message stays in flight until the story delivers or drops it. The same story therefore
+//! always produces the same run.
 //!
-//! The Python modules in `../held` run inside each node, before the student's file. They let one thread run at a time,
-//! and when all threads wait, they report that the node is *idle*.
+//! Each node loads the Python modules in `../held` before the student's file. These modules run one thread at a time,
+//! and report the node as *idle* when all its threads are blocked.
 //!
-//! - `processes` starts the nodes through the `fork_server`, and stops them. `control` is the connection to each of
-//!   their processes.
-//! - `turns` lets the time of the nodes pass. `calls` moves the messages on the `connections` between them.
-//! - `player` plays stories: `commands` carries out a line, `claims` judges a claim, `version` sees a changed file.
-//! - `limits` ends a story that takes too much.
+//! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
+//! - `turns` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
+//! - `player` plays stories: `commands` executes commands, `claims` checks claims, and `version` detects file changes.
+//! - `limits` aborts a story that uses too many resources.
 
 mod calls;
 mod claims;

@@ -1,4 +1,4 @@
-//! Plays stories with a student's file: for the page of `client play FILE.py`, and as text.
+//! Plays stories against a student's file, for both the page and the text output of `client play FILE.py`.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Lets time pass, for one held node or for all.
+//! Schedules held nodes and advances virtual time, for one node or for all. A *turn* runs one process until it is idle.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Detects changes of the student's file, and of the modules beside it.
+//! Detects changes to the student's file and to the Python modules in its directory.
 
 use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
