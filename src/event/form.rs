@@ -1,12 +1,12 @@
-//! Texts that people read and programs read back. A table describes each text once, and both directions follow from it:
+//! Templates for log text. A table defines each text once, and macros generate its formatter and its parser:
 //!
 //! ```text
 //! Leads { leader, term } = [leader " leads t" term];
 //! ```
 //!
-//! A piece of a text is a string, a field, or two fields that are one text: `(first last)`. In a log line it can also
-//! be a column of that line. `[term]` writes the column again, and a reader compares the two. `{term}` writes nothing,
-//! and a reader takes the value from the column.
+//! Each element of a template is a string literal, a field, or a pair of fields that is formatted as a unit, such as
+//! `(first last)`. An element can also refer to a column of the log line. `[term]` repeats the column in the text, and
+//! the parser checks that the two match. `{term}` prints nothing, and the parser copies the value from the column.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,14 +16,15 @@ use crate::text::{Tokens, hex, is_hidden, number, plain, unplain};
 use crate::types::field::{checksum, node_id, real_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
-/// A value inside a text. The value itself shows where it ends.
+/// A self-delimiting value that can appear in a template.
 pub(super) trait Part: Sized {
+    /// Formats the value.
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
-    /// Takes the value from the beginning of the text.
+    /// Parses a value from the start of `text`, and advances past it.
     fn take(text: &mut &str) -> Option<Self>;
 }
 
-/// Writes the pieces of a text; `columns` are those of the log line.
+/// Formats the elements of a template. `columns` holds the columns of the log line.
 macro_rules! put {
     ($f:ident $columns:tt: $($piece:tt)+) => {
         $(put!(@ $f $columns $piece);)+
@@ -45,7 +46,7 @@ macro_rules! put {
     };
 }
 
-/// Takes the pieces from the beginning of a text, or returns `None`.
+/// Parses the elements of a template, and binds its fields as variables. Returns `None` from the caller on a mismatch.
 macro_rules! take {
     ($text:ident $columns:tt: $($piece:tt)+) => {
         $(take!(@ $text $columns $piece);)+
@@ -67,17 +68,18 @@ macro_rules! take {
     };
 }
 
+/// Consumes the prefix `expected`.
 pub(super) fn literal(text: &mut &str, expected: &str) -> Option<()> {
     *text = text.strip_prefix(expected)?;
     Some(())
 }
 
-/// Takes a value that must be this one.
+/// Consumes a value, which must equal `expected`.
 pub(super) fn known<T: Part + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
     (T::take(text)? == expected).then_some(())
 }
 
-/// Takes a word or a number, an id included.
+/// Consumes a word, a number or an id.
 fn word<'a>(text: &mut &'a str) -> &'a str {
     let is_part = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'@';
     let (word, rest) = text.split_at(text.bytes().take_while(|byte| is_part(*byte)).count());
@@ -85,7 +87,7 @@ fn word<'a>(text: &mut &'a str) -> &'a str {
     word
 }
 
-/// Takes a string in quotation marks. In a line that a node printed, each hidden character is an escape.
+/// Consumes a quoted string. Rejects unescaped hidden characters, because a node always escapes them.
 pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     let mut tokens = Tokens::new(text);
     let string = tokens.string("the text").ok()?;
@@ -95,11 +97,12 @@ pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     (quoted.is_ascii() || !quoted.contains(is_hidden)).then_some(string)
 }
 
-/// Takes the first of these whose name comes next.
+/// Consumes the name of the first candidate that matches, and returns that candidate.
 pub(super) fn one_of<T: Copy>(text: &mut &str, known: &[T], name: impl Fn(T) -> &'static str) -> Option<T> {
     known.iter().copied().find(|known| literal(text, name(*known)).is_some())
 }
 
+/// Implements [`Part`] for each type from a format string and a parser.
 macro_rules! parts {
     ($($type:ty: $shown:literal $read:expr;)+) => {$(
         impl Part for $type {
@@ -120,7 +123,7 @@ pub(super) use {parts, put, take};
 parts! {
     u64: "{}" |text| number(word(text));
     usize: "{}" |text| usize::try_from(number(word(text))?).ok();
-    // The checksum of a log.
+    // A log checksum.
     u32: "{:08x}" |text| checksum(word(text));
     NodeId: "{}" |text| node_id(word(text));
     EntryId: "{}" |text| real_id(word(text));
@@ -128,7 +131,7 @@ parts! {
     Role: "{}" |text| one_of(text, &Role::ALL, Role::name);
 }
 
-/// `2 of 3` nodes. Other code loops up to the size, so it must not be larger than a cluster can be.
+/// A count of nodes, `2 of 3`. The size is limited to [`MAX_CLUSTER_SIZE`], because other code loops up to it.
 impl Part for (usize, u64) {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.0, self.1)
@@ -155,7 +158,7 @@ impl Part for Duration {
     }
 }
 
-/// The rest of the line, in words.
+/// Free text up to the end of the line.
 impl Part for String {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&plain(self))

@@ -1,5 +1,5 @@
-//! Events as lines of the log and back: `TIME NODE TERM ROLE TOPIC text`. The table `facts!` has the text of each
-//! fact. Reading is strict: it accepts only lines that the writer can write.
+//! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The `facts!` table defines the text of each fact.
+//! The parser is strict, and accepts only lines that the formatter can produce.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;
@@ -9,13 +9,13 @@ use crate::event::{Event, Fact, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
-/// The widths of the columns, in characters; up to term 99 they are straight.
+/// The column widths, in characters. The columns stay aligned up to term 99.
 const TERM_WIDTH: usize = 1 + TERM_DIGITS;
 const TERM_DIGITS: usize = 2;
 const ROLE_WIDTH: usize = 9;
 const TOPIC_WIDTH: usize = 10;
 
-/// The columns before a text. The text may repeat what they say.
+/// The columns of a log line that its text can refer to.
 #[derive(Clone, Copy)]
 struct Columns {
     node: NodeId,
@@ -23,11 +23,11 @@ struct Columns {
     role: Role,
 }
 
-/// The texts of all facts but START, each with its topic.
+/// Generates the formatter and the parser from a table with the topic and text of every fact except START.
 macro_rules! facts {
     ($($topic:literal $fact:ident $fields:tt = [$($piece:tt)+];)+) => {
         impl Fact {
-            /// The word in the TOPIC column.
+            /// Returns the name in the TOPIC column.
             pub fn topic(&self) -> &'static str {
                 #[allow(unreachable_patterns, reason = "some facts have several texts")]
                 match self {
@@ -46,7 +46,7 @@ macro_rules! facts {
                 Ok(())
             }
 
-            /// The first fact of the topic with such a text, and its row: 0 is START.
+            /// Parses a fact, using the first row that matches. Also returns the row number, where START is row 0.
             fn take(topic: &str, text: &str, columns: Columns) -> Option<(usize, Fact)> {
                 if topic == "START" {
                     return Some((0, Fact::take_start(columns, &mut &*text)?));
@@ -66,7 +66,7 @@ macro_rules! facts {
             }
         }
 
-        /// The fact of each row, in their order.
+        /// The variant name of each row, in table order.
         #[cfg(test)]
         const ROWS: &[&str] = &[$(stringify!($fact)),+];
     };
@@ -108,7 +108,7 @@ parts! {
     PeerState: "{}" |text| one_of(text, &PeerState::ALL, PeerState::name);
 }
 
-/// Is it a pre-vote? `pre-vote `, or nothing.
+/// The pre-vote flag: `pre-vote ` if set, otherwise empty.
 impl Part for bool {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if *self { "pre-vote " } else { "" })
@@ -157,7 +157,7 @@ impl Part for (EntryId, DiskId) {
 
     fn take(text: &mut &str) -> Option<(EntryId, DiskId)> {
         take!(text (): by " with disk " disk ": its votes count from t" term " on");
-        // `Event::from_str` compares the whole line at its end, and so this term.
+        // This term needs no check here: `Event::from_str` formats the event again and compares the lines.
         let _: Term = term;
         Some((by, disk))
     }
@@ -179,7 +179,7 @@ impl Part for (Reason, Option<DiskId>) {
 }
 
 impl Fact {
-    /// START: the settings, and then what the directory holds. What is not there is left out.
+    /// Formats the text of START: the settings, then the contents of the data directory. Absent parts are omitted.
     fn put_start(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Fact::Start { size, settings, new_disk, snapshot, last, sum, disk } = self else { return Ok(()) };
         put!(f columns: [node] " of " size ", ");
@@ -204,7 +204,7 @@ impl Fact {
         let (mut new_disk, mut disk) = (false, None);
         let (mut snapshot, mut last) = (EntryId::ZERO, EntryId::ZERO);
         let mut sum = 0;
-        // Reads backwards, from the end to the settings.
+        // Parse the optional parts from the end, until only the settings remain.
         while let Some((before, mut thing)) = text.rsplit_once(", ") {
             let thing = &mut thing;
             if literal(thing, "new disk").is_some() {
@@ -227,7 +227,8 @@ impl Fact {
         is_real.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
     }
 
-    /// `made …` and `installed …` have facts of their own. As free text they are lines that lost their end.
+    /// Returns `false` for a truncated SNAPSHOT line. Complete `made …` and `installed …` lines have their own
+    /// variants, and never parse as free text.
     fn is_whole(&self) -> bool {
         !matches!(self, Fact::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
     }
@@ -240,7 +241,7 @@ impl fmt::Display for Event {
 }
 
 impl Event {
-    /// The line up to its text.
+    /// Formats the columns that precede the text.
     pub(super) fn columns(&self) -> impl fmt::Display {
         let Event { at, node, term, role, fact } = self;
         let (time, role, topic) = (TimeOfDay(*at), role.column(), fact.topic());
@@ -249,13 +250,13 @@ impl Event {
         })
     }
 
-    /// The text after the TOPIC column.
+    /// Formats the text after the TOPIC column.
     pub fn text(&self) -> impl fmt::Display {
         let Event { node, term, role, fact, .. } = self;
         fmt::from_fn(move |f| fact.put(Columns { node: *node, term: *term, role: *role }, f))
     }
 
-    /// The line for narrow places, without its time and its node: `L t1 COMMIT 2@1 "SET 5"`
+    /// Returns a compact form of the line, without time and node: `L t1 COMMIT 2@1 "SET 5"`.
     pub fn in_short(&self) -> String {
         format!("{} t{} {} {}", self.role.letter(), self.term, self.fact.topic(), self.text())
     }
@@ -264,18 +265,18 @@ impl Event {
 impl FromStr for Event {
     type Err = TextError;
 
-    /// Reads a line without colours. Never panics, whatever the line.
+    /// Parses a line that has no colour codes. Never panics.
     fn from_str(line: &str) -> Result<Event, TextError> {
         let wrong = || TextError(format!("no line of a node: {}", shorten(line)));
         let event = read_event(line).ok_or_else(wrong)?;
-        // One check finds every text that could be written in more than one way.
+        // Reject all non-canonical spellings by formatting the event again and comparing.
         let mut written = String::with_capacity(line.len());
         if write!(written, "{event}").is_ok() && written == line { Ok(event) } else { Err(wrong()) }
     }
 }
 
 impl Event {
-    /// Reads a line whose columns may have lost their widths, as a web page or a mail leaves it.
+    /// Parses a line whose column padding may have been collapsed, for example by a web page or an email client.
     pub fn read(line: &str) -> Option<Event> {
         line.parse().ok().or_else(|| {
             let line = squeezed(line);
@@ -286,7 +287,7 @@ impl Event {
     }
 }
 
-/// One blank between words; strings stay as they are.
+/// Collapses each run of whitespace to one space, except in quoted strings.
 fn squeezed(line: &str) -> String {
     let (mut text, mut blank) = (String::with_capacity(line.len()), false);
     let (mut strings, mut in_string) = (Strings::default(), false);
@@ -313,7 +314,7 @@ fn read_event(mut line: &str) -> Option<Event> {
     Some(Event { at: time.0, node, term, role, fact })
 }
 
-/// Takes a word, the blanks that fill its column, and the one after it.
+/// Consumes one column, including its padding and the separating space, and returns its value.
 fn column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
     let (word, rest) = line.split_once(' ')?;
     *line = rest;

@@ -80,7 +80,7 @@ fn lines_come_back_and_no_other_line_reads() {
     nothing_else_reads(&lines, again);
     let line = "00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\\nlines";
     assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(Fact::Error { text: "two\nlines".to_string() }));
-    // These lines look right, but no correct node writes them.
+    // These lines look plausible, but a correct node never prints them.
     let start = "12:00:12.003 node_1 t1  LEADER    ";
     for bad in [
         "HEARTBEAT  received from leader node_0",
@@ -101,7 +101,7 @@ fn lines_come_back_and_no_other_line_reads() {
     }
 }
 
-/// The table is read from the top. A row below one that takes any text prints its line, but never reads it back.
+/// Rows are tried from top to bottom, so a row that accepts any text shadows the later rows of its topic.
 #[test]
 fn each_row_of_the_table_reads_a_line() {
     let row = |line: &str| {
@@ -117,7 +117,7 @@ fn each_row_of_the_table_reads_a_line() {
     );
 }
 
-/// Strings that look like the words around them, and lists too long for a line.
+/// Returns a random command. Its strings may resemble the syntax of a log line, or be too long to show in full.
 fn any_command(random: &mut Random) -> Command {
     const LIKE_WORDS: [&str; 6] =
         ["", " … ", "… 3 strings 9 bytes", "\" from client", " sum=00000000", "append-to \"a\" \"b\""];

@@ -1,40 +1,40 @@
-//! The mark at the end of a log line, `#14qztk`. It shows that the line is whole, which process printed it, and where
-//! the line stands in the log of that process.
+//! The mark at the end of a log line, such as `#14qztk`. It shows that the line is intact, which process printed it,
+//! and its position in that process's output.
 //!
-//! `14` is the number of the line since the process started. The letters are a sum:
+//! `14` is the line number since startup. The letters encode the sum of two checksums:
 //!
 //! ```text
 //! letters = checksum(number, line) + checksum(1, START line)
 //! ```
 //!
-//! START itself has only its own checksum. A reader subtracts the first checksum from the letters. The difference is
-//! the same for all lines of a process: its [`Life`].
+//! The START line has only its own checksum. A reader subtracts a line's checksum from its letters. The result is the
+//! same for all lines of a process, and identifies that process (see [`Life`]).
 //!
-//! Blanks count only inside quotation marks, because a web page or a mail may squeeze the others.
+//! Whitespace is normalized outside of quoted strings, because web pages and email may collapse it.
 
 use std::fmt;
 
 use crate::text::checksum::crc32;
 use crate::text::{Strings, number, push_number};
 
-/// No digits: `#142abc` could be line 14 or line 142. No `l`: it looks like a 1.
+/// Has no digits, because `#142abc` could be line 14 or line 142. Omits `l`, which looks like 1.
 const LETTERS: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
-/// With four letters, one changed line in 330,000 has a right mark by chance.
+/// With four letters, about one in 330,000 modified lines has a valid mark by chance.
 const LENGTH: u32 = 4;
 const SPACE: u32 = (LETTERS.len() as u32).pow(LENGTH);
 
-/// Identifies a process: one start of one node.
+/// Identifies one run of one node, from startup to exit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Life(u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// The number of the line in its process. START is 1.
+    /// The line number within the output of its process. START is line 1.
     pub number: u64,
     letters: u32,
 }
 
-/// Marks the lines of one process, in their order.
+/// Generates the marks for the lines of one process, in order.
 #[derive(Debug, Default)]
 pub struct Marker {
     life: Life,
@@ -42,7 +42,7 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// The mark of the next line.
+    /// Returns the mark for the next line.
     pub fn next(&mut self, line: &str) -> Mark {
         self.lines += 1;
         let sum = checksum(self.lines, line);
@@ -55,7 +55,7 @@ impl Marker {
 }
 
 impl Mark {
-    /// The line before its mark, and the mark, if it ends with one.
+    /// Splits a line into its text and its mark. Returns `None` if it does not end with a mark.
     pub fn split(line: &str) -> Option<(&str, Mark)> {
         let line = line.trim_end();
         let (text, mark) = line.rsplit_once('#')?;
@@ -67,7 +67,7 @@ impl Mark {
         Some((text.trim_end(), Mark { number, letters }))
     }
 
-    /// Where the first mark ends, and so the line. A `#` inside quotation marks begins no mark.
+    /// Returns the offset just after the first mark, which is the end of that line. Ignores `#` in quoted strings.
     pub fn end(text: &[u8]) -> Option<usize> {
         let mut strings = Strings::default();
         let ends = |at: usize| {
@@ -79,12 +79,12 @@ impl Mark {
         (0..text.len()).filter(|at| !strings.step(text[*at]) && text[*at] == b'#').find_map(ends)
     }
 
-    /// The line without its mark, if it has one.
+    /// Returns the line without its mark.
     pub fn strip(line: &str) -> &str {
         Mark::split(line).map_or(line, |(text, _)| text)
     }
 
-    /// The process that printed the line, if the line is whole.
+    /// Returns the run that printed the line. The result is meaningful only if the line is intact.
     pub fn life(self, line: &str) -> Life {
         let sum = checksum(self.number, line);
         match (self.letters + SPACE - sum) % SPACE {
@@ -93,7 +93,7 @@ impl Mark {
         }
     }
 
-    /// Is it the first line of a process, and whole?
+    /// Returns whether this is the intact first line of a process.
     pub fn is_start(self, line: &str) -> bool {
         self.number == 1 && self.letters == checksum(1, line)
     }
@@ -108,9 +108,9 @@ impl fmt::Display for Mark {
     }
 }
 
-/// The checksum of the number and the line. Strings count as they are, other words with one blank between them.
+/// Returns the checksum of a line and its number. Whitespace is normalized outside of quoted strings.
 fn checksum(number: u64, line: &str) -> u32 {
-    // One checksum of the whole text is faster than one for each word.
+    // Checksumming one buffer is faster than checksumming each word.
     let mut text = String::with_capacity(line.len() + 21);
     push_number(&mut text, number);
     text.push(' ');
@@ -124,7 +124,7 @@ fn checksum(number: u64, line: &str) -> u32 {
     crc32(0, &text) % SPACE
 }
 
-/// Appends the words with one space between them. Every line of a node passes here, so the loop has no branches.
+/// Appends `words`, collapsing each run of whitespace to one space. The loop is branchless, as it runs for every line.
 fn push_words(out: &mut Vec<u8>, words: &str) {
     let start = out.len();
     match words.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {
@@ -141,7 +141,7 @@ fn push_words(out: &mut Vec<u8>, words: &str) {
     out.truncate(len);
 }
 
-/// What is before the next string in quotation marks, the string, and what is after it.
+/// Splits `text` around its first quoted string, and returns (before, string, after).
 fn next_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
     let mut strings = Strings::default();

@@ -1,4 +1,4 @@
-//! Events: what happened, as types. One event is one printed line.
+//! Typed events for a node's log output. Each event is printed as one line, and can be parsed from it.
 
 mod form;
 pub(crate) mod line;
@@ -22,11 +22,10 @@ pub use span::{EntryText, Span};
 use crate::text::names;
 use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
-/// One line of a node's log. `term` and `role` are those after the event.
+/// One line of a node's log output. `term` and `role` are the values after the event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// When it happened: the time of day, UTC. (A node's clock starts at the time of day of its start and never jumps;
-    /// the log shows it modulo 24 h.)
+    /// The time of day in UTC. A node's clock is set at startup and is monotonic. It is printed modulo 24 h.
     pub at: Duration,
     pub node: NodeId,
     pub term: Term,
@@ -34,34 +33,34 @@ pub struct Event {
     pub fact: Fact,
 }
 
+/// The origin of appended entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The node itself, to open its term.
+    /// The leader's own no-op entry at the start of its term.
     OpensTerm,
-    /// The leader itself, for a node that it has met in its term.
+    /// The leader's own entry that registers the disk of a node that connected during its term.
     NamesDisks,
     Client,
     Leader(NodeId),
 }
 
 names! {
-    /// The state of the connection to a peer, with its word in the log.
+    /// The state of the connection to a peer, and its name in log lines.
     PeerState:
     Connected "connected",
     Lost "lost",
     Offline "offline",
 }
 
-/// What happened. The comment of each variant is its text, after the TOPIC column.
+/// The content of an event. Each variant's comment shows its TOPIC column and an example of its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
-    /// START `node_1 of 3, election timeout 6-10 s, heartbeat every 2 s`. Then come these parts, each only if it
-    /// applies:
+    /// START `node_1 of 3, election timeout 6-10 s, heartbeat every 2 s`, followed by these optional parts:
     ///
-    /// - `, new disk 9f3a01c2d4e5f607`: the disk was made just now
+    /// - `, new disk 9f3a01c2d4e5f607`: the disk was just created
     /// - `, snapshot through 4@2`
-    /// - `, log through 5@2 sum=1f3c09aa`; on an old disk without entries `, empty log`
-    /// - `, disk 9f3a01c2d4e5f607`: an old disk (earlier versions did not name it)
+    /// - `, log through 5@2 sum=1f3c09aa`, or `, empty log` for an existing disk without entries
+    /// - `, disk 9f3a01c2d4e5f607`: an existing disk (older versions omit this part)
     Start {
         size: u64,
         settings: StartSettings,
@@ -71,11 +70,11 @@ pub enum Fact {
         sum: u32,
         disk: Option<DiskId>,
     },
-    /// STATE `follower -> pre-candidate: no heartbeat for 7.411 s` (the new role is the event's)
+    /// STATE `follower -> pre-candidate: no heartbeat for 7.411 s` (the new role is [`Event::role`])
     State { from: Role, why: Reason },
-    /// TERM `t1 -> t3: node_2 is at t3` (the new term is the event's)
+    /// TERM `t1 -> t3: node_2 is at t3` (the new term is [`Event::term`])
     Term { from: Term, why: Reason },
-    /// VOTE `voted for node_1 (itself): 1 of 3`; a pre-vote has no such line
+    /// VOTE `voted for node_1 (itself): 1 of 3` (not logged for a pre-vote)
     VotedForItself { votes: usize, size: u64 },
     /// VOTE `granted to node_1`; pre-vote: `pre-vote granted to node_1 for t1`
     Granted { pre: bool, to: NodeId, term: Term },
@@ -103,9 +102,9 @@ pub enum Fact {
     /// TRUNCATE `5@2..7@2: leader node_1 has 5@3 there` · `5@2: …`
     Truncate { first: EntryId, last: EntryId, why: Reason },
     /// PEER `node_2 connected: 10.0.0.3:1234, disk 9f3a01c2d4e5f607` · `node_2 lost: closed by it` ·
-    /// `node_2 offline: 10.0.0.3:1234: connection refused`; only a disk that is trusted is named
+    /// `node_2 offline: 10.0.0.3:1234: connection refused` (the disk is shown only if it is trusted)
     Peer { peer: NodeId, state: PeerState, why: Reason, disk: Option<DiskId> },
-    /// CLIENT: an answer to a client other than "ok", in words
+    /// CLIENT, free text: a response to a client other than "ok"
     Client { text: String },
     /// PEER `node_3 readmitted by 12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
     Readmitted { peer: NodeId, by: EntryId, disk: DiskId },
@@ -113,18 +112,18 @@ pub enum Fact {
     Compacted { last: EntryId, sum: u32, bytes: u64, entries: u64 },
     /// SNAPSHOT `installed through 100@3 sum=1f3c09aa from leader node_1: 2345 bytes`
     Installed { last: EntryId, sum: u32, bytes: u64, from: NodeId },
-    /// SNAPSHOT, in words
+    /// SNAPSHOT, free text
     Snapshot { text: String },
-    /// FAULT, in words
+    /// FAULT, free text
     Fault { text: String },
-    /// DISK: what the node found and repaired on its disk, or that the disk is slow, in words
+    /// DISK, free text: a repair of the data directory, or a slow disk
     Disk { text: String },
-    /// ERROR: what is wrong, where, and the fix
+    /// ERROR, free text: the problem, its location, and how to fix it
     Error { text: String },
 }
 
 impl Fact {
-    /// Heartbeats come all the time and say little.
+    /// Returns whether this is a heartbeat. Heartbeats are frequent and carry little information.
     pub fn is_heartbeat(&self) -> bool {
         matches!(self, Fact::HeartbeatSent { .. } | Fact::HeartbeatReceived { .. })
     }

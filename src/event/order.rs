@@ -1,4 +1,4 @@
-//! One order for the lines of several processes: by time, and a cause before its effect.
+//! Merges the log lines of several processes by time, keeping each cause before its effects.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -9,42 +9,42 @@ use crate::event::{Event, Fact, Reason, Source, Span};
 use crate::types::{EntryId, Index, NodeId, Role, Term};
 
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How far a clock may be set back at a restart. A time of day that is further back is one of the next day.
+/// How far a clock may move backwards across a restart. A larger jump is interpreted as the next day.
 const SET_BACK: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// Something that one line shows, and that other lines follow from.
+/// An occurrence that one log line reports, and that other lines depend on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// The node asks for pre-votes for this term.
+    /// The node requests pre-votes for this term.
     Asks(NodeId, Term),
-    /// The node is at this term. A candidate is once it has voted for itself.
+    /// The node has reached this term. For a candidate, this is when it votes for itself.
     IsAt(NodeId, Term),
-    /// The node leads this term.
+    /// The node is the leader of this term.
     Leads(NodeId, Term),
-    /// A vote, or only a pre-vote.
+    /// A granted vote or pre-vote.
     Granted { pre: bool, by: NodeId, to: NodeId, term: Term },
-    /// A refused vote.
+    /// A denied vote or pre-vote.
     Denied { by: NodeId, to: NodeId },
-    /// The node has received votes for this term; `true`: pre-votes.
+    /// The node has received a vote for this term. The flag is true for a pre-vote.
     Elects(NodeId, Term, bool),
-    /// A heartbeat of this leader.
+    /// This leader has sent a heartbeat.
     Beat(NodeId),
-    /// The node has entries, the last of them of this term.
+    /// The node has stored entries. The term is that of the last entry.
     Has(NodeId, Term),
-    /// The leader knows of a copy of entries, the last of them of this term.
+    /// This leader has learned that a follower stored entries. The term is that of the last entry.
     Copied(NodeId, Term),
     /// The leader of this term commits entries.
     Commits(Term),
 }
 
-/// A cause, and the entries that it is about, if it is about any.
+/// A cause, and the range of entries that it applies to, if any.
 #[derive(Clone)]
 pub struct CauseRef {
     pub cause: Cause,
     pub entries: Option<RangeInclusive<Index>>,
 }
 
-/// The cause that this line shows. `None`: no other line follows from it.
+/// Returns the cause that this event reports, or `None` if no other event can depend on it.
 pub fn shows(event: &Event) -> Option<CauseRef> {
     let (node, term) = (event.node, event.term);
     let next = term.saturating_add(1);
@@ -80,7 +80,7 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     Some(CauseRef { cause, entries })
 }
 
-/// The causes of the line: other lines have shown them.
+/// Returns the causes that this event depends on. Other events report them.
 pub fn needs(event: &Event) -> Vec<CauseRef> {
     let (node, term) = (event.node, event.term);
     let alone = |cause| CauseRef { cause, entries: None };
@@ -115,7 +115,8 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     }
 }
 
-/// A line that shows a cause: of the entries `first` to `last`, or at the time `last`, in milliseconds.
+/// A line that reports a cause. `first..=last` is its range of entries. If it has no entries, both are its time in
+/// milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CauseAt {
     cause: Cause,
@@ -133,14 +134,14 @@ impl CauseAt {
     }
 }
 
-/// The lines of one process, or of one node's processes in a row.
+/// The lines of one process, or of consecutive runs of one node.
 struct Stream<'a> {
     lines: &'a [&'a Event],
-    /// Their times since the first midnight. They never go back.
+    /// The time of each line since the first midnight. Never decreases.
     times: Vec<Duration>,
-    /// How many are merged.
+    /// The number of lines merged so far.
     merged: usize,
-    /// How many milliseconds its clock is ahead of the others, as far as its lines have shown.
+    /// An estimate of how far this stream's clock is ahead of the others, in milliseconds.
     ahead: i128,
 }
 
@@ -150,10 +151,11 @@ impl Stream<'_> {
     }
 }
 
-/// Merges the lines of several processes by time: (stream, place) of each. A stream keeps its order, even if its clock
-/// was set back. If the cause of a line is later by the clocks, the cause's stream is printed first, up to the cause,
-/// and its clock is corrected by the difference from there on. A line does not wait for a cause that is in no stream.
-/// Where lines wait for each other in a circle, the first goes.
+/// Merges the streams by time, and returns the (stream, position) of each line in merged order.
+///
+/// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
+/// the cause's stream is emitted up to the cause, and its clock is corrected by the difference from then on. Causes
+/// that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
 fn by_cause(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut streams = with_times(streams);
     let lines = |(number, stream): (usize, &Stream)| {
@@ -170,7 +172,7 @@ fn by_cause(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
     let mut waits = vec![false; streams.len()];
     while let Some(Reverse((_, first, place))) = heads.pop() {
-        // Each of these lines waits for the stream of the next.
+        // A stack of lines, each blocked by the stream of the line above it.
         let mut chain = vec![(first, place)];
         while let Some((mut number, place)) = chain.pop() {
             waits[number] = false;
@@ -196,8 +198,8 @@ fn by_cause(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     order
 }
 
-/// Sorts the lines of several nodes: by time, and a cause before its effect. The lines of one node keep their order. If
-/// one of the lines has no event, nothing is sorted.
+/// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
+/// order. Does nothing if `event` returns `None` for any line.
 pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
     let mut nodes: BTreeMap<NodeId, (Vec<&Event>, Vec<usize>)> = BTreeMap::new();
     for (number, line) in lines.iter().enumerate() {
@@ -212,7 +214,7 @@ pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
     lines.extend(order.into_iter().filter_map(|(stream, place)| old[numbers[stream][place]].take()));
 }
 
-/// The cause in another stream for which the next line of this one waits.
+/// Returns an unmerged cause in another stream that must precede this stream's next line, if any.
 fn missing<'a>(streams: &[Stream], causes: &'a [CauseAt], number: usize) -> Option<&'a CauseAt> {
     let stream = &streams[number];
     let now = stream.time(stream.merged)?;
@@ -221,8 +223,8 @@ fn missing<'a>(streams: &[Stream], causes: &'a [CauseAt], number: usize) -> Opti
         let before = |last: i128| causes.partition_point(|known| (known.cause, known.last) < (cause, last));
         let found = match entries.map(|entries| i128::from(*entries.end())) {
             Some(index) => causes.get(before(index)).filter(|known| known.first <= index),
-            // The last such cause up to now, or else the next one. Heartbeats and denials repeat, so a line does not
-            // wait for the next one.
+            // Use the latest matching cause up to now, or else the next one. Heartbeats and denials repeat, so never
+            // wait for a future one.
             None => match before(now + streams[causes.first()?.stream].ahead + 1) {
                 0 if matches!(cause, Cause::Beat(_) | Cause::Denied { .. }) => None,
                 after => causes.get(after.saturating_sub(1)),
@@ -240,7 +242,7 @@ fn with_times<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         let (mut latest, mut later) = (at, at);
         let time = |event: &&Event| {
             at = on_its_day(event.at, at, matches!(event.fact, Fact::Start { .. }));
-            // After a clock was set back, its times count on from where they were.
+            // If the clock was set back, shift the following times so that they never decrease.
             latest = latest.max(at + later);
             later = latest - at;
             latest
@@ -259,22 +261,22 @@ fn millis(time: &Duration) -> i128 {
     time.as_millis() as i128
 }
 
-/// Adds days to the time of day `at`, until it fits the time of the line before it. `starts`: the line begins a
-/// process.
+/// Adds whole days to the time of day `at`, so that it follows `previous`, the time of the preceding line. `is_start`
+/// is true for the first line of a process.
 pub fn on_its_day(at: Duration, before: Duration, starts: bool) -> Duration {
     let least = before.saturating_sub(if starts { SET_BACK } else { DAY / 2 });
     let days = least.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
     at + DAY * days as u32
 }
 
-/// The first of these times and the last.
+/// Returns the first and the last of these times.
 pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
     let first = times.next().unwrap_or_default();
     (first, times.next_back().unwrap_or(first))
 }
 
-/// The day on which each stream begins, counted from 0: the one that brings its time nearest to that of the longest
-/// stream.
+/// Returns the day on which each stream starts, counted from 0. Picks the day that puts the stream closest to the
+/// longest stream.
 pub fn days_later(spans: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
     let spans: Vec<_> = spans.collect();
     let longest = spans.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
@@ -325,7 +327,7 @@ mod tests {
     /// The follower is stream 0, the leader stream 1.
     const ORDER: [usize; 18] = [1, 0, 1, 1, 1, 0, 0, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 0];
 
-    /// Whose line it is, in the order of the merge; each stream keeps its own.
+    /// Returns the stream of each merged line, and asserts that each stream keeps its own order.
     fn whose(order: &[(usize, usize)]) -> Vec<usize> {
         let mut next = [0; 4];
         for (stream, place) in order {
@@ -344,17 +346,17 @@ mod tests {
             streams.push(read(quiet));
             assert_eq!(merged(&streams).len(), ORDER.len() + 1);
         }
-        // A node was started long after the others.
+        // One node starts long after the others.
         let start = |times: &[&str]| {
             let line = |time: &&str| format!("{time}:00.000 node_3 t0  FOLLOWER  FAULT      pause 1 s");
             read(&times.iter().map(line).collect::<Vec<_>>().join("\n"))
         };
         let days = [start(&["08:00", "22:00"]), start(&["21:00", "23:00"]), start(&["00:30"])];
         assert_eq!(merged(&days), [(0, 0), (1, 0), (0, 1), (1, 1), (2, 0)]);
-        // Only the leader's clock is ahead: the third node stands where its own says.
+        // Only the leader's clock is ahead, so the third node's line is placed by its own timestamp.
         let order = merged(&[read(FOLLOWER), read(&LEADER.replace("12:", "13:")), read(quiet)]);
         assert_eq!(order.iter().position(|(stream, _)| *stream == 2), Some(16));
-        // A clock is set back by an hour, or its time passes midnight.
+        // A clock is set back by an hour, or passes midnight.
         let back = "12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
                     11:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2";
         assert_eq!(merged(&[read(back), read(quiet)]), [(1, 0), (0, 0), (0, 1)]);
@@ -397,7 +399,7 @@ mod tests {
         assert_eq!(merged(&[read(one), read(two)]), [(0, 0), (0, 1), (1, 0)]);
     }
 
-    /// Large indexes in the lines cost no time.
+    /// The time must not depend on the size of the log indexes.
     #[test]
     fn the_time_grows_with_the_lines() {
         takes_linear_time(|size| {

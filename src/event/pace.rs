@@ -1,12 +1,11 @@
-//! The rate limit that versions before 0.7 applied to APPEND and COMMIT lines. It remains for users of the library.
+//! A rate limit for APPEND and COMMIT lines. Unused since version 0.7, and kept for users of the library.
 
 use std::time::Duration;
 
-/// Entries per second that get lines of their own. The same number may come at once.
+/// The number of entries per second that are logged individually. This is also the burst size.
 const ENTRIES_PER_SECOND: u64 = 100;
 
-/// A token bucket: it fills with time, and each entry with a line of its own takes a token. A person who types never
-/// empties it.
+/// A token bucket. Each individually logged entry costs one token. Interactive use never empties it.
 #[derive(Clone, Debug)]
 pub struct Pace {
     allowance: u64,
@@ -18,7 +17,7 @@ impl Pace {
         Pace { allowance: ENTRIES_PER_SECOND, filled: now }
     }
 
-    /// May `count` entries have lines of their own? If not, one line shows them as a span.
+    /// Consumes `count` tokens if available. Returns `false` if the entries must be logged as one span instead.
     pub fn one_by_one(&mut self, now: Duration, count: u64) -> bool {
         let interval = Duration::from_secs(1) / ENTRIES_PER_SECOND as u32;
         let earned = (now.saturating_sub(self.filled).as_nanos() / interval.as_nanos()) as u64;

@@ -1,4 +1,4 @@
-//! The colours of the log on a terminal: important lines are bright, heartbeats are dim.
+//! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
 
 use std::fmt::Write;
 
@@ -6,16 +6,16 @@ use crate::event::mark::Mark;
 use crate::event::{Event, Fact};
 use crate::types::Role;
 
-/// Ends every colour.
+/// Resets all colours and styles.
 pub const RESET: &str = "\x1b[0m";
 const DIM: &str = "\x1b[2m";
 
-/// Whether the environment asks for no colours: `NO_COLOR` is set, or the terminal is a dumb one.
+/// Returns whether the environment disables colours, with `NO_COLOR` or `TERM=dumb`.
 pub fn unwanted(variable: impl Fn(&str) -> Option<String>) -> bool {
     variable("NO_COLOR").is_some_and(|value| !value.is_empty()) || variable("TERM").is_some_and(|term| term == "dumb")
 }
 
-/// The colour of a role. Most lines are a follower's, so they have none.
+/// Returns the colour code of a role. Followers have none, because they print most of the lines.
 pub fn of_role(role: Role) -> &'static str {
     match role {
         Role::Follower => "",
@@ -25,7 +25,7 @@ pub fn of_role(role: Role) -> &'static str {
     }
 }
 
-/// The style of a whole line of this kind, if it is special.
+/// Returns the style for lines with this fact, or `None` for the default style.
 pub fn of_fact(fact: &Fact) -> Option<&'static str> {
     match fact {
         Fact::Error { .. } => Some("\x1b[1;31m"),
@@ -36,8 +36,8 @@ pub fn of_fact(fact: &Fact) -> Option<&'static str> {
     }
 }
 
-/// Adds the event's line and a newline, in its colours, and its mark dim. They stand around the text and never inside
-/// it, so `grep 't2  LEADER'` finds the line in a saved log.
+/// Appends a coloured line, its dimmed mark, and a newline. Colour codes surround the text and never interrupt it, so
+/// `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
     let whole = line.trim_end_matches('\n');
     let (line, mark) = Mark::split(whole).map_or((whole, None), |(line, mark)| (line, Some(mark)));
@@ -54,7 +54,7 @@ pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Opti
     out.push('\n');
 }
 
-/// Removes the colour codes, `ESC [ … letter`. A node's strings keep theirs, because there ESC is written as an escape.
+/// Removes colour codes (`ESC [ … letter`). Quoted strings are unaffected, because a node escapes ESC in them.
 pub(crate) fn without_colors(line: &str) -> String {
     let mut plain = String::with_capacity(line.len());
     let mut rest = line;

@@ -1,4 +1,4 @@
-//! The reason that a line gives: a type for the algorithm and the checkers, words for people.
+//! The reasons given in log lines, as typed values for the algorithm and the checkers, and as text for people.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::form::{Part, literal, put, take};
 use crate::types::{EntryId, NodeId, Term};
 
-/// Why a role, a term or a log changed, why a vote was denied, or why a peer cannot be reached. The comment of each
-/// variant is its text. It never quotes the operating system, whose words differ from machine to machine.
+/// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
+/// its text. The texts never quote error messages of the operating system, which differ between machines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// `no heartbeat for 7.411 s`
@@ -22,7 +22,7 @@ pub enum Reason {
     NoAnswers { quiet: Duration },
     /// `node_2 leads t3`
     Leads { leader: NodeId, term: Term },
-    /// `node_2 is at t3`. A follower that is asked for its vote adds `; my own timer had 1.304 s left`.
+    /// `node_2 is at t3`. A follower that received a vote request adds `; my own timer had 1.304 s left`.
     IsAt { node: NodeId, term: Term, timer_left: Option<Duration> },
     /// `t2 is over, this is t3`
     TermIsOver { asked: Term, current: Term },
@@ -52,7 +52,7 @@ pub enum Reason {
     Reset,
     /// `it has connected again`
     ConnectedAgain,
-    /// Any other text: no code reads its meaning. Also the text of a line that lost its end.
+    /// Any other text, including that of a truncated line. No code interprets it.
     Other(String),
 }
 
@@ -72,7 +72,7 @@ impl Part for Address {
     }
 }
 
-/// The texts of all reasons but `Other`.
+/// Generates the formatter and the parser from a table with the text of every reason except `Other`.
 macro_rules! reasons {
     ($($reason:ident $fields:tt = [$($piece:tt)+];)+) => {
         impl fmt::Display for Reason {
@@ -87,7 +87,7 @@ macro_rules! reasons {
             }
         }
 
-        /// The first reason with such a text.
+        /// Parses a reason, using the first row that matches.
         fn read(words: &str) -> Option<Reason> {
             $(
                 let read = |text: &mut &str| {
@@ -133,7 +133,7 @@ reasons! {
 }
 
 impl From<String> for Reason {
-    /// Reads the words back; what no reason can have written is [`Reason::Other`].
+    /// Parses a reason. Text that matches no other variant exactly becomes [`Reason::Other`].
     fn from(words: String) -> Reason {
         let reason = read(&words).filter(|reason| reason.to_string() == words);
         reason.unwrap_or(Reason::Other(words))
@@ -141,7 +141,7 @@ impl From<String> for Reason {
 }
 
 impl Reason {
-    /// The votes or pre-votes that won a round, and the size of the cluster.
+    /// Returns the number of votes or pre-votes that won a round, and the cluster size.
     pub fn votes(&self) -> Option<(usize, u64)> {
         match self {
             Reason::PreVotes { votes, size } | Reason::Votes { votes, size } => Some((*votes, *size)),
@@ -149,12 +149,12 @@ impl Reason {
         }
     }
 
-    /// The time that a voter's election timer had left.
+    /// Returns the time that was left on the voter's election timer.
     pub fn timer_left(&self) -> Option<Duration> {
         if let Reason::IsAt { timer_left, .. } = self { *timer_left } else { None }
     }
 
-    /// Does no process listen at the peer's address?
+    /// Returns whether no process is listening at the peer's address.
     pub fn is_down(&self) -> bool {
         matches!(self, Reason::Refused { .. } | Reason::NoSuchName { .. })
     }

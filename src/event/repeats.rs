@@ -1,33 +1,33 @@
-//! The same complaint again and again is logged once, then at growing intervals with a count.
+//! Rate limiting for repeated errors. An error is logged once, and then at growing intervals with a count.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The pause after a complaint was logged for the first time. It doubles with each time it is logged again.
+/// How long an error is suppressed after it is first logged. The interval doubles each time it is logged again.
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
-/// Complaints of one kind that are remembered. The one that was logged longest ago makes room.
+/// The maximum number of distinct errors to track. The least recently logged one is evicted.
 const MAX_COMPLAINTS: usize = 64;
 
-/// One complaint: how often it came, and when it may be logged again.
+/// The rate limit state of one error.
 #[derive(Clone, Debug, Default)]
 struct Repeats {
-    /// Its last words.
+    /// The most recent message.
     text: String,
-    /// When it was logged last, and the pause after that.
+    /// When the error was last logged, and how long it is suppressed after that.
     logged: Option<(Duration, Duration)>,
-    /// How often it came since then.
+    /// The number of occurrences since it was last logged.
     times: u64,
 }
 
 impl Repeats {
-    /// `Some(n)`: log it now, it has come `n` times since it was logged last.
+    /// If the error is due to be logged, starts a new interval and returns the occurrences since it was last logged.
     fn due(&mut self, now: Duration) -> Option<u64> {
         let pause = match self.logged {
             _ if self.times == 0 => return None,
             None => FIRST_PAUSE,
             Some((at, pause)) if now < at + pause => return None,
-            // After a long silence it is news again.
+            // Reset the backoff after a long quiet period.
             Some((at, pause)) if now >= at + pause + LONGEST_PAUSE => FIRST_PAUSE,
             Some((_, pause)) => (2 * pause).min(LONGEST_PAUSE),
         };
@@ -41,14 +41,14 @@ impl Repeats {
     }
 }
 
-/// All complaints that may repeat, each under its key: who, and about what.
+/// A rate limiter for error messages ("complaints"). Each error has a key that identifies its source and subject.
 #[derive(Clone, Debug, Default)]
 pub struct Complaints {
     known: BTreeMap<String, Repeats>,
 }
 
 impl Complaints {
-    /// What to log at the time `now`, if anything. Complaints are the same if their `key` is.
+    /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
     pub fn say(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
         if self.known.len() >= MAX_COMPLAINTS && !self.known.contains_key(key) {
             let oldest = self.known.iter().min_by_key(|(_, known)| known.logged).map(|(key, _)| key.clone());
@@ -63,12 +63,12 @@ impl Complaints {
         }
     }
 
-    /// Complaints that came again, were not logged then, and may be logged now.
+    /// Returns a summary of each suppressed error whose interval has elapsed.
     pub fn overdue(&mut self, now: Duration) -> impl Iterator<Item = String> {
         self.known.values_mut().filter_map(move |known| known.due(now).map(|times| known.summary(times)))
     }
 
-    /// The same without waiting for the end of their pauses.
+    /// Returns a summary of each suppressed error, without waiting for its interval to elapse.
     pub fn flush(&mut self) -> impl Iterator<Item = String> {
         self.known.values_mut().filter(|known| known.times > 0).map(|known| {
             let times = std::mem::take(&mut known.times);

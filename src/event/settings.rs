@@ -1,18 +1,18 @@
-//! The settings in a START line: numbers for the checkers, words for people.
+//! The settings in a START line, as typed values for the checkers and as text for people.
 
 use std::fmt;
 use std::time::Duration;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartSettings {
-    /// `election timeout 6-10 s, heartbeat every 2 s`; then `, pre-vote off` and `, faults on`, if they are.
+    /// `election timeout 6-10 s, heartbeat every 2 s`, followed by `, pre-vote off` and `, faults on` if they apply.
     Known { election_timeout: (Duration, Duration), heartbeat_interval: Duration, pre_vote: bool, faults: bool },
-    /// The words of a line that lost its end, or of another program.
+    /// Unrecognized text, from a truncated line or from another program.
     Other(String),
 }
 
 impl StartSettings {
-    /// The lower bound of the election timeout, and the heartbeat interval.
+    /// Returns the minimum election timeout and the heartbeat interval.
     pub fn times(&self) -> Option<(Duration, Duration)> {
         match self {
             StartSettings::Known { election_timeout, heartbeat_interval, .. } => {
@@ -37,7 +37,7 @@ impl fmt::Display for StartSettings {
     }
 }
 
-/// `6-10 s`, or `150-300 ms` if not all are whole seconds.
+/// Formats durations as `6-10 s`, or as `150-300 ms` unless all are whole seconds.
 fn times(all: &[Duration]) -> String {
     let in_seconds = all.iter().all(|time| time.as_millis().is_multiple_of(1000));
     let (unit, name) = if in_seconds { (1000, "s") } else { (1, "ms") };

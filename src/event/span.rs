@@ -1,4 +1,4 @@
-//! The entries that a log line shows: one, or several in a row.
+//! How a log line shows one entry, or a range of consecutive entries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,38 +9,39 @@ use crate::types::{Command, DiskId, Entry, EntryId, Index, NodeId, WriteKind};
 
 /// The longest string that a log line shows in full, in bytes.
 pub const MAX_SHOWN_BYTES: usize = 256;
-/// How many characters of a longer string it shows.
+/// The number of leading characters shown of a longer string.
 const SHOWN_START_CHARS: usize = 64;
 
 /// The text of an entry, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryText {
-    /// Also for an entry that names disks: a line does not show them.
+    /// A no-op, or an entry that registers disks. The disks are not shown.
     Noop,
-    /// A string in full.
+    /// A complete string.
     Text(Arc<str>),
-    /// A text too long for a line: its beginning, and its length in bytes.
+    /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
-    /// Any other command, in the words of [`Command::words`](crate::types::Command::words).
+    /// Any other command, as formatted by [`Command::words`](crate::types::Command::words).
     Words(String),
-    /// A change of a key that is too long for a line: its kind, its key, the number of strings, and the bytes of all.
+    /// A key write that is too long to show: its kind, its key, the number of values, and the total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
 }
 
+/// A range of entries, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     pub first: EntryId,
     pub last: EntryId,
-    /// The text of the first entry and of the last.
+    /// The texts of the first and the last entry.
     pub opening: EntryText,
     pub closing: EntryText,
-    /// The running checksum of the log through `last` ([`crate::types::sum`]), if the line does not show every entry in
+    /// The running checksum of the log up to `last` ([`crate::types::sum`]). `None` if the line shows everything in
     /// full.
     pub sum: Option<u32>,
 }
 
 impl EntryText {
-    /// What a line shows of a command: its string, or the beginning of a long one.
+    /// Returns the text to show for a command, abbreviated if it is long.
     pub fn of(command: &Command) -> EntryText {
         match command {
             Command::Noop | Command::Names(_) => EntryText::Noop,
@@ -64,8 +65,8 @@ impl Span {
         self.last.index - self.first.index + 1
     }
 
-    /// What a line shows of the entries from `first` to `last`. `sum` is the running checksum of the log through the
-    /// last; a line that does not hold each entry in full shows it.
+    /// Creates the span from `first` to `last`. `sum` is the running checksum of the log up to `last`. It is omitted if
+    /// the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, sum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
         let in_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
@@ -73,7 +74,7 @@ impl Span {
     }
 }
 
-/// The first entry and the last: `2@1`, or `102@3..165@3`.
+/// An inclusive range of entries: `2@1`, or `102@3..165@3`.
 impl Part for (EntryId, EntryId) {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (first, last) = self;

@@ -1,4 +1,4 @@
-//! Makes the lines that a node prints: the event's text, its mark, and its colours.
+//! Formats the log lines that a node prints, including their marks and colours.
 
 use std::fmt::Write;
 
@@ -6,12 +6,12 @@ use super::mark::Marker;
 use super::{Event, paint};
 use crate::types::{Role, Term};
 
-/// Formats the events of one process, in their order. A busy node logs thousands per second, so the lines share one
-/// buffer, and consecutive lines with the same columns format them once.
+/// Formats the events of one process, in order. A busy node logs thousands of lines per second, so the buffer is
+/// reused, and the columns are formatted only when they change.
 pub(crate) struct LineWriter {
     colors: bool,
     marker: Marker,
-    /// The columns of the last line, and their text.
+    /// The column values of the previous line, and their formatted text.
     columns: (Option<(u128, Term, Role, &'static str)>, String),
     line: String,
 }
@@ -21,7 +21,7 @@ impl LineWriter {
         LineWriter { colors, marker: Marker::default(), columns: (None, String::new()), line: String::new() }
     }
 
-    /// The next line, with its newline.
+    /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
         let LineWriter { colors, marker, columns: (known, columns), line } = self;
         let key = (event.at.as_millis(), event.term, event.role, event.fact.topic());

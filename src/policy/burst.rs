@@ -1,15 +1,15 @@
-//! Detects load: many occurrences of something in quick succession.
+//! Detects bursts: many events in quick succession.
 
 use std::time::Duration;
 
-/// In a burst of appends, a new commit index waits at most this long for the next entry (`raft/commit_delay.rs`).
+/// During a burst of appends, how long a new commit index may wait for the next entry (`raft/commit_delay.rs`).
 pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(5);
-/// More appends than this, each within [`COMMIT_DELAY`] of the last, are a burst. A person or a story makes fewer.
+/// A burst has more than this many appends, less than [`COMMIT_DELAY`] apart. Interactive use and stories have fewer.
 pub(crate) const BURST_APPENDS: u32 = 16;
 
+/// A burst detector. A burst is a run of more than `threshold` events that are less than `max_gap` apart.
 #[derive(Clone, Debug)]
 pub(crate) struct Burst {
-    /// A burst has more occurrences than this, and each comes less than `gap` after the one before.
     length: u32,
     gap: Duration,
     count: u32,
@@ -26,7 +26,7 @@ impl Burst {
         self.last = now;
     }
 
-    /// When the current burst ends, unless more follows. `None`: there is no burst.
+    /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
     pub(crate) fn end(&self, now: Duration) -> Option<Duration> {
         Some(self.last + self.gap).filter(|end| self.count > self.length && now < *end)
     }

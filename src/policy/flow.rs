@@ -1,30 +1,32 @@
-//! How much is sent to a follower at once, and how much may be under way to it.
+//! Flow control for replication: limits the size of a message, and the data in flight to each follower.
 
 use std::collections::VecDeque;
 
 use crate::types::message::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_APPEND_ENTRIES};
 use crate::types::{Entry, Index};
 
-/// A follower whose link breaks under long messages gets shorter ones, down to this many bytes.
+/// The lower bound of the batch size limit, which shrinks when a connection fails during a large message.
 const LEAST_PORTION_BYTES: usize = 16 * 1024;
-/// The most bytes of entries in a probe. If the next entries have more, the probe carries none: it only asks where the
-/// logs differ, so its entries may be useless, and a long message could break a weak link.
+/// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. A probe only finds
+/// where the logs diverge, so its entries may be wasted, and a large message could break a weak link.
 const PROBE_BYTES: usize = LEAST_PORTION_BYTES;
-/// The most that may be sent to a follower and not yet acknowledged.
+/// The limits for unacknowledged data per follower.
 const MAX_INFLIGHT_MESSAGES: usize = 64;
 const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
 
-/// Committed entries that one step hands out to be applied: that takes a few milliseconds.
+/// The maximum number of committed entries to apply per step. Applying this many takes a few milliseconds.
 const MAX_APPLIED: Index = 10_000;
 
-/// How much one step may do. The tests narrow it, so that few entries take many messages and steps.
+/// Limits for one step of the algorithm. Tests lower them, so that a few entries need many messages and steps.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
+    /// The maximum number of entries per message.
     pub entries: usize,
+    /// The maximum number of in-flight messages per follower.
     pub messages: usize,
-    /// Bytes of one piece of a snapshot.
+    /// The maximum size of a snapshot chunk.
     pub chunk_bytes: usize,
-    /// Committed entries that one step hands out to be applied.
+    /// The maximum number of committed entries to apply per step.
     pub applied: Index,
 }
 
@@ -39,14 +41,14 @@ impl Default for Window {
     }
 }
 
-/// What is under way to a follower, and what its link has shown that it can carry.
+/// The flow control state of one follower: its in-flight messages, and an adaptive batch size limit.
 #[derive(Clone, Debug)]
 pub struct Flow {
-    /// The messages with entries under way, oldest first: the last index and the bytes of each. Probes do not count.
+    /// The last index and size of each in-flight message with entries, oldest first. Excludes probes.
     inflight: VecDeque<(Index, usize)>,
     inflight_bytes: usize,
-    /// The most bytes of one message: half as many after a connection broke with one under way, twice as many after one
-    /// arrived.
+    /// The size limit for one message. Halved when a connection fails with a message in flight, doubled when a message
+    /// is delivered.
     portion_bytes: usize,
 }
 
@@ -62,24 +64,25 @@ impl Flow {
         self.inflight_bytes += bytes;
     }
 
-    /// The follower has everything through `index`.
+    /// Records that the follower has acknowledged all entries up to `index`.
     pub fn matched(&mut self, index: Index) {
         while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= index) {
             self.inflight_bytes -= bytes;
         }
     }
 
-    /// Forgets what is under way. Was there anything?
+    /// Clears the in-flight messages. Returns whether there were any.
     pub fn forget(&mut self) -> bool {
         self.inflight.clear();
         std::mem::take(&mut self.inflight_bytes) > 0
     }
 
+    /// Doubles the batch size limit, after a message was delivered.
     pub fn carried(&mut self) {
         self.portion_bytes = (2 * self.portion_bytes).min(MAX_APPEND_BYTES);
     }
 
-    /// The connection has ended with a message under way. The message may have been too long for the link.
+    /// Halves the batch size limit, after a message was lost. It may have been too large for the link.
     pub fn broke(&mut self) {
         self.portion_bytes = (self.portion_bytes / 2).max(LEAST_PORTION_BYTES);
     }
@@ -93,7 +96,8 @@ impl Flow {
         window.chunk_bytes.min(self.portion_bytes)
     }
 
-    /// The first of these entries that fit one message, at least one, and their size on the wire.
+    /// Returns as many leading `entries` as fit in one message, and their size on the wire. The first entry always
+    /// fits, except in a probe.
     pub fn portion<'a>(
         &self,
         entries: impl Iterator<Item = &'a Entry>,

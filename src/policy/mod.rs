@@ -1,5 +1,5 @@
-//! What Raft leaves open: how much is sent to a follower at once, how soon it gets the commit index, and when a log is
-//! long enough for a snapshot. Data in, data out; [`Flow`] also remembers what is under way to a follower.
+//! Tuning decisions that Raft leaves to the implementation: how much to send to a follower at once, how soon to send
+//! the commit index, and when to take a snapshot. This module does no I/O. [`Flow`] also tracks in-flight messages.
 
 mod burst;
 mod flow;

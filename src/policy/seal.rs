@@ -1,39 +1,43 @@
-//! When a log is long enough for a snapshot (§7 leaves that open).
+//! Decides when the log is long enough to take a snapshot. The paper (§7) leaves this open.
 
-/// A new snapshot is due when the log has this many times the bytes of the last one. Each snapshot is written whole. So
-/// with 2, snapshots write 1.5 bytes for each byte of the log; with 1 they would write 2.
+/// A snapshot is due when the log is this many times as large as the last snapshot. Snapshots are written in full, so a
+/// ratio of 2 writes 1.5 snapshot bytes per log byte, and a ratio of 1 would write 2.
 const LOG_PER_SNAPSHOT: u64 = 2;
 
-/// While a follower is getting the last snapshot, the next one waits until the log is this many times too long: a new
-/// snapshot makes that follower begin again.
+/// Multiplies the log size limit while a follower is receiving the last snapshot, because a new snapshot would restart
+/// the transfer.
 const PATIENCE_WITH_FOLLOWERS: u64 = 4;
 
-/// Every snapshot repeats the strings of the lab's log, for these stay for ever. From this many bytes of them on, a
-/// snapshot is made only if the files have a quarter more: a log of long strings is hardly longer than its snapshot.
+/// Appended strings are never deleted, so every snapshot contains all of them, and is hardly smaller than a log of long
+/// strings. Once they reach this size, a snapshot is taken only if the files are over a quarter larger than the
+/// strings.
 const MANY_STRINGS_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Is a snapshot worth its writing? `stored`: the bytes of the log and of the last snapshot; `strings`: those of the
-/// lab's log alone. If not, the log goes on in another file: a start reads one file at a time into memory.
+/// Returns whether a snapshot would free enough space to be worth writing. `stored_bytes` is the size of the log plus
+/// the last snapshot, and `string_bytes` the size of the appended strings.
+///
+/// If not, the log is only rotated, because startup reads one file at a time into memory.
 pub fn frees_enough(stored: u64, strings: u64) -> bool {
     strings < MANY_STRINGS_BYTES || stored.saturating_sub(strings) > strings / 4
 }
 
+/// The growth of the log on disk, and its configured limit.
 #[derive(Clone, Copy, Debug)]
 pub struct LogFiles {
-    /// Bytes written since the log was last sealed. If no snapshot came of that, the next attempt waits until the log
-    /// has grown as much again: a full disk is not asked every moment.
+    /// Bytes written since the log was last rotated. After a failed or skipped snapshot, the log must grow by the same
+    /// amount again, so a full disk does not cause constant retries.
     pub grown_bytes: u64,
-    /// Only a log with more bytes than this is compacted.
+    /// The log is compacted only if it is larger than this, in bytes.
     pub limit: u64,
 }
 
 impl LogFiles {
-    /// Is a snapshot due? `snapshot_bytes`: the size of the last one; `committed` of the log's `entries` would go;
-    /// `is_sending`: a follower is getting the last one.
+    /// Returns whether a snapshot is due. `snapshot_bytes` is the size of the last snapshot, and `is_sending` is true
+    /// while a follower is receiving it. A new snapshot would remove `committed` of the log's `entries`.
     pub fn are_long(&self, snapshot_bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool {
         let limit = self.limit.max(LOG_PER_SNAPSHOT * snapshot_bytes);
         let patience = if is_sending { PATIENCE_WITH_FOLLOWERS } else { 1 };
-        // While most of the log is not committed, a snapshot would remove little of it.
+        // If most of the log is uncommitted, a snapshot would remove little of it.
         self.grown_bytes > limit.saturating_mul(patience) && committed >= entries / 2
     }
 }

@@ -1,10 +1,10 @@
-//! The flags of a command line: `node` and `client` read them alike.
+//! Command-line flag parsing, shared by `node` and `client`.
 
-/// A flag, and what its value looks like if it has one.
+/// The name of a flag, and the placeholder for its value if it takes one.
 pub type Flag = (&'static str, Option<&'static str>);
 
-/// Reads `--flag value`, `--flag=value` or a flag that stands alone; `next` takes the next argument. Returns the flag
-/// and its value.
+/// Parses `--flag value`, `--flag=value`, or a flag without a value, and returns the name and the value. `next`
+/// consumes the next argument, and `unknown_error` formats the error for an unknown flag.
 pub fn read(
     mut known: impl Iterator<Item = Flag>,
     argument: &str,

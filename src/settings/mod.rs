@@ -1,8 +1,8 @@
-//! The settings of a node: each is a flag and an environment variable, and the flag wins.
+//! The settings of a node. Each has a flag and an environment variable, and the flag takes precedence.
 //!
-//! One table, `SETTINGS`, holds them all; reading, checking and `--help` use it. To add one, give it a row there and a
-//! field of [`Settings`], which `check` reads. Every error is one line that names the flag or the variable, what was
-//! given and what is allowed.
+//! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
+//! to [`Settings`], and set that field in `validate`. Each error is one line that states the flag or variable, the
+//! given value, and the allowed values.
 
 pub mod cluster;
 pub mod flags;
@@ -18,19 +18,19 @@ use crate::settings::cluster::{Cluster, check_address, shown};
 use crate::text::{names, number};
 use crate::types::NodeId;
 
-/// The limits of an election timeout, in milliseconds. A shorter one is too short for threads to wake in time; a longer
-/// one helps no one.
+/// The allowed election timeouts, in milliseconds. With shorter ones, threads would not wake up in time. Longer ones
+/// have no practical use.
 pub const ELECTION_TIMEOUT_LIMITS_MS: RangeInclusive<u64> = 50..=600_000;
 pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
-/// The limits of the log's length before a snapshot replaces it, in bytes.
+/// The allowed values for the log size that triggers a snapshot, in bytes.
 pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1024;
-/// The longest value of a setting, in bytes.
+/// The maximum length of a setting's value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 4096;
 
 names! {
-    /// When the log has colours.
+    /// When to colour the log output.
     Color:
-    /// On a terminal.
+    /// Only on a terminal.
     Auto "auto",
     Always "always",
     Never "never",
@@ -43,40 +43,40 @@ impl Color {
     }
 }
 
-/// What a node needs to know at its start.
+/// The validated settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     pub id: NodeId,
     pub cluster: Cluster,
-    /// `host:port` to listen at.
+    /// The listen address, as `host:port`.
     pub listen: String,
     pub data_dir: PathBuf,
-    /// The election timeout is drawn uniformly between these, again each time (§5.2).
+    /// The minimum and maximum election timeout. Each timeout is drawn uniformly from this range (§5.2).
     pub election_timeout: (Duration, Duration),
     pub heartbeat_interval: Duration,
-    /// Thesis §9.6. Off: the paper's plain protocol.
+    /// Enables pre-vote (thesis §9.6). If false, the node uses the paper's basic protocol.
     pub pre_vote: bool,
-    /// The node compacts a log on disk that is longer than this, in bytes, and than twice the last snapshot (§7).
+    /// The log is compacted when its size on disk exceeds both this many bytes and twice the last snapshot (§7).
     pub snapshot_log_bytes: u64,
     pub color: Color,
-    /// Clients may order faults (`wire::fault`).
+    /// Allows clients to inject faults (`wire::fault`).
     pub faults: bool,
-    /// End when standard input closes: for programs that start nodes.
+    /// Exit when standard input is closed. For programs that spawn nodes.
     pub stop_with_stdin: bool,
 }
 
-/// What the command line asks for.
+/// The action that the command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     Run(Box<Settings>),
-    /// `--help`, `--version`: print this and end with exit code 0.
+    /// Print this text and exit with code 0 (`--help`, `--version`).
     Print(String),
 }
 
 struct Setting {
     flag: &'static str,
     variable: &'static str,
-    /// What the value looks like, in `--help` and in errors.
+    /// The placeholder for the value, in `--help` and in errors.
     value: &'static str,
     default: &'static str,
     help: &'static str,
@@ -119,8 +119,9 @@ const SETTINGS: [Setting; 11] = [
 
 const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 
-/// Reads the command line (without the program's name) and the environment. An empty variable is not set: Compose
-/// passes missing variables that way. The error is one line; the exit code for it is 2.
+/// Parses the command line (without the program name) and the environment. An empty variable counts as unset, because
+/// Compose passes missing variables as empty. On an error, the caller prints the one-line message and exits with code
+/// 2.
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
     let mut given = BTreeMap::new();
     let mut stop_with_stdin = false;
@@ -169,36 +170,36 @@ fn unknown(name: &str) -> String {
     format!("unknown {what} {}; expected one of {}, --help, --version", shown(name), all.join(", "))
 }
 
-/// The value of a setting, and the name under which it was given: the flag or the variable.
+/// The unparsed value of a setting, and the name of the flag or variable that supplied it.
 struct Given {
     name: &'static str,
     value: String,
 }
 
-/// What was given, by flag.
+/// The explicitly set values, keyed by flag.
 struct Values(BTreeMap<&'static str, Given>);
 
 impl Values {
-    /// Reads a setting, if it was given, and puts its name before the error.
+    /// Parses a setting, or returns `None` if it is unset. Errors are prefixed with the setting's name.
     fn given<T>(&self, flag: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
         let Some(Given { name, value }) = self.0.get(flag) else { return Ok(None) };
         read(value).map(Some).map_err(|error| format!("{name}: {error}"))
     }
 
-    /// Reads a setting, or its default in the table if it was not given.
+    /// Parses a setting, or its default from the table if it is unset.
     fn read<T>(&self, flag: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
         let default = || SETTINGS.iter().find(|setting| setting.flag == flag).map_or("", |setting| setting.default);
         self.given(flag, &read)?.map_or_else(|| read(default()), Ok)
     }
 
-    /// The name under which it was given; the flag if it was not.
+    /// Returns the name of the flag or variable that supplied the setting, or `flag` if it is unset.
     fn name(&self, flag: &'static str) -> &'static str {
         self.0.get(flag).map_or(flag, |given| given.name)
     }
 }
 
-/// `NO_COLOR` and a dumb terminal win over `COLOR`, which a compose file may set for all nodes; the flag wins over
-/// both.
+/// Resolves the colour setting. `NO_COLOR` and `TERM=dumb` override `COLOR`, which a Compose file may set for all
+/// nodes. The `--color` flag overrides all of them.
 fn color(given: &Values, unwanted: bool) -> Result<Color, String> {
     let color = given.read("--color", Color::read)?;
     let asked = color == Color::Always && given.name("--color") == "--color";
@@ -283,7 +284,7 @@ fn on_or_off(value: &str) -> Result<bool, String> {
     }
 }
 
-/// A number within these limits; `what` is what it counts.
+/// Parses an integer within `limits`. `unit` names its unit in the error message.
 pub fn whole_number(value: &str, limits: RangeInclusive<u64>, what: &str) -> Result<u64, String> {
     number(value)
         .filter(|number| limits.contains(number))
@@ -291,7 +292,7 @@ pub fn whole_number(value: &str, limits: RangeInclusive<u64>, what: &str) -> Res
 }
 
 impl Settings {
-    /// What the START line shows of them.
+    /// Returns the settings that the START line shows.
     pub fn shown(&self) -> StartSettings {
         StartSettings::Known {
             election_timeout: self.election_timeout,

@@ -49,7 +49,7 @@ fn peers_replace_the_convention_and_give_the_port() {
     assert_eq!(settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes, 256);
 }
 
-/// tests/nodes/settings.rs has the wrong values of each setting alone.
+/// Invalid values of single settings are tested in tests/nodes/settings.rs.
 #[test]
 fn settings_must_fit_together() {
     for (args, error) in [

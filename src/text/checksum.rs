@@ -1,23 +1,22 @@
-//! CRC-32 as in IEEE 802.3 (Ethernet), gzip and PNG: polynomial 0x04C11DB7, bits reflected, all ones before and after.
-//! It detects every change of up to 32 bits in a row. It does not protect against a person who wants to deceive.
+//! CRC-32 as in IEEE 802.3 (Ethernet), gzip and PNG: polynomial 0x04C11DB7, reflected, with initial value and final XOR
+//! of all ones. It detects all burst errors of up to 32 bits, but does not protect against tampering.
 //!
-//! Eight bytes at a time with eight tables: "slicing-by-8", M. Kounavis and F. Berry, "A Systematic Approach to
-//! Building High Performance Software-based CRC Generators", ISCC 2005. Each step waits for the tables of the step
-//! before. So a long text is cut into four lanes, whose steps do not wait for each other: "interleaving", M. Adler in
-//! crc32c.c (2013), and M. Kadatch and B. Jenkins, "Everything we know about CRC but afraid to forget", 2010.
+//! Eight bytes are processed per step, using eight tables ("slicing-by-8": M. Kounavis and F. Berry, "A Systematic
+//! Approach to Building High Performance Software-based CRC Generators", ISCC 2005). Each step depends on the previous
+//! one, so long inputs are split into four independent lanes ("interleaving": M. Adler in crc32c.c, 2013, and M.
+//! Kadatch and B. Jenkins, "Everything we know about CRC but afraid to forget", 2010).
 //!
 //! Measured on 64 KiB: 2.5 GB/s with one lane, 8 GB/s with four.
 
 /// 0x04C11DB7 with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 const LANES: usize = 4;
-/// How many blocks of eight bytes a lane has.
+/// The number of eight-byte blocks per lane.
 const LANE: usize = 32;
 
-/// `TABLES[k][b]` is the checksum's change by byte `b` with `k` zero bytes after it.
+/// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
 static TABLES: [[u32; 256]; 8] = tables();
-/// `OVER_LANE[k][b]` is what a checksum becomes after a lane of zero bytes, if its byte `k` is `b` and its others are
-/// 0.
+/// `SHIFT_TABLES[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
 static OVER_LANE: [[u32; 256]; 4] = over_lane();
 
 const fn tables() -> [[u32; 256]; 8] {
@@ -46,7 +45,7 @@ const fn tables() -> [[u32; 256]; 8] {
     tables
 }
 
-/// Without its ones before and after, the checksum is linear: the change by two bits is the sum of their changes.
+/// Builds [`SHIFT_TABLES`]. The raw CRC is linear, so each entry is the XOR of the entries for its single bits.
 const fn over_lane() -> [[u32; 256]; 4] {
     let bytes = tables()[0];
     let mut over = [[0; 256]; 4];
@@ -58,7 +57,7 @@ const fn over_lane() -> [[u32; 256]; 4] {
             crc = (crc >> 8) ^ bytes[(crc & 0xff) as usize];
             zero += 1;
         }
-        // All bytes in which this bit is the highest.
+        // Fill in all byte values whose highest set bit is this one.
         let (table, high) = (bit / 8, 1 << (bit % 8));
         let mut rest = 0;
         while rest < high {
@@ -70,14 +69,14 @@ const fn over_lane() -> [[u32; 256]; 4] {
     over
 }
 
-/// The CRC-32 of `bytes`, continued from the checksum of the bytes before (0 at the beginning): `crc32(crc32(0, a), b)`
-/// is the checksum of `a` and `b` together.
+/// Returns the CRC-32 of `bytes`, continuing from the checksum of the preceding bytes (initially 0).
+/// `crc32(crc32(0, a), b)` is the checksum of `a` followed by `b`.
 pub fn crc32(sum: u32, bytes: &[u8]) -> u32 {
     let mut crc = !sum;
     let (blocks, rest) = bytes.as_chunks::<8>();
     let (groups, _) = blocks.as_chunks::<LANE>().0.as_chunks::<LANES>();
     for group in groups {
-        // Spelled out: an iterator over the lanes is a call for each block if the build has several codegen units.
+        // Unrolled, because with several codegen units an iterator over the lanes costs one call per block.
         let [first, second, third, fourth] = group;
         let [mut a, mut b, mut c, mut d] = [crc, 0, 0, 0];
         for at in 0..LANE {
@@ -97,7 +96,7 @@ pub fn crc32(sum: u32, bytes: &[u8]) -> u32 {
     !crc
 }
 
-/// The checksum after eight more bytes.
+/// Advances the CRC over eight bytes.
 #[inline(always)]
 fn block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
     let [a, b, c, d] = (crc ^ u32::from_le_bytes([a, b, c, d])).to_le_bytes();
@@ -111,7 +110,7 @@ fn block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
         ^ TABLES[0][h as usize]
 }
 
-/// The checksum after a lane of zero bytes.
+/// Advances the CRC over one lane of zero bytes.
 #[inline]
 fn after_lane(crc: u32) -> u32 {
     let [a, b, c, d] = crc.to_le_bytes();
@@ -123,7 +122,7 @@ mod tests {
     use super::super::random::Random;
     use super::*;
 
-    /// Bit by bit, straight from the definition.
+    /// A bit-by-bit reference implementation.
     fn slow(bytes: &[u8]) -> u32 {
         let mut crc = u32::MAX;
         for byte in bytes {
@@ -135,7 +134,7 @@ mod tests {
         !crc
     }
 
-    /// The check value of CRC-32, as catalogues of checksums give it.
+    /// The standard check value of CRC-32, as listed in CRC catalogues.
     #[test]
     fn the_known_check_value() {
         assert_eq!(crc32(0, b"123456789"), 0xcbf4_3926);

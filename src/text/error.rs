@@ -1,7 +1,7 @@
 use std::fmt;
 
-/// Why a text could not be read: which part, what was expected there, and what was found. One line, which can go back
-/// to the sender of the text.
+/// A parse error that states the location, what was expected, and what was found. It is a single line, so it can be
+/// returned to the sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextError(pub String);
 

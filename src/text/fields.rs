@@ -1,11 +1,11 @@
-//! The fields of an answer: `name=value`, found by name wherever they stand. So a client skips the fields that only
-//! later versions know, and does without those that earlier versions lack.
+//! Looks up the `name=value` fields of a response by name, in any order. This lets a client ignore fields that newer
+//! versions add, and tolerate fields that older versions lack.
 
 use super::error::TextError;
 use super::token::Tokens;
 use super::value::Word;
 
-/// What is left of a line, as fields.
+/// The remainder of a line, viewed as named fields.
 #[derive(Debug)]
 pub struct Fields<'a> {
     rest: &'a str,
@@ -17,7 +17,7 @@ impl<'a> Fields<'a> {
         Fields { rest: tokens.clone().rest(), tokens }
     }
 
-    /// The value of the first field with this name, which includes its `=`.
+    /// Returns the value of the first field with this name. `name` includes the `=`.
     fn value(&self, name: &str) -> Option<&'a str> {
         let (mut quoted, mut escaped) = (false, false);
         let mut words = self.rest.split(|c| {
@@ -28,13 +28,13 @@ impl<'a> Fields<'a> {
         words.find_map(|word| word.strip_prefix(name))
     }
 
-    /// Reads a field that some released version lacks. `None`: the line does not have it.
+    /// Parses an optional field, which some released versions lack. Returns `None` if it is absent.
     pub fn find<T: Word>(&self, name: &str) -> Result<Option<T>, TextError> {
         let Some(value) = self.value(name) else { return Ok(None) };
         T::read(value).map(Some).ok_or_else(|| self.tokens.expected(name, T::LIKE, value))
     }
 
-    /// Reads a field that every released version has.
+    /// Parses a required field, which every released version sends.
     pub fn read<T: Word>(&self, name: &str) -> Result<T, TextError> {
         self.find(name)?.ok_or_else(|| self.tokens.error(format_args!("expected {name}, found nothing")))
     }

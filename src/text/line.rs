@@ -1,23 +1,21 @@
-//! Tables of lines. An enum has a row for each line that it stands for, and the row says how the line is written and
-//! how it is read:
+//! The `lines!` macro, which generates an enum's encoder and parser from a table with one row per kind of line:
 //!
 //! ```text
 //! "truncate" Truncate { from } = ["from=" from];                 the line truncate from=5
 //! "ok watching" Watching { node, past } = ["" node PAST past];   the line ok watching node_1 past=5
 //! ```
 //!
-//! A row begins with the first words of the line. Its brackets list the fields that follow, each after its name in the
-//! line; the type of the field decides how the value looks. Where the type does not decide it, a [`Form`] like `PAST`
-//! stands in place of the name.
+//! A row starts with the line's keywords. The brackets list the fields, each preceded by its label in the line. A field
+//! is encoded according to its type, unless a [`Form`] such as `PAST` is given instead of the label.
 
 use super::error::TextError;
 use super::fields::Fields;
 use super::token::Tokens;
 use super::value::Word;
 
-/// A type whose values look the same in every line.
+/// A type that has the same encoding in every kind of line.
 pub trait Field: Sized {
-    /// Appends it, with the space before it.
+    /// Appends a space, `name`, and the value.
     fn push_field(&self, name: &str, out: &mut String);
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<Self, TextError>;
 }
@@ -37,23 +35,23 @@ impl<T: Word> Field for T {
     }
 }
 
-/// How one field of a line is written and read.
+/// A custom encoder and parser for one field.
 pub struct Form<T> {
-    /// Appends it, with the space before it.
+    /// Appends a space and the field.
     pub push: fn(&T, &mut String),
     pub take: fn(&mut Tokens) -> Result<T, TextError>,
 }
 
-/// Makes the writer and the reader of an enum from its table. If two rows begin with the same word, the row with more
-/// words must come first. A variant may have several rows, which its fields or an `if` tell apart.
+/// Generates the encoder and the parser of an enum from a table. If two rows start with the same word, the one with
+/// more keywords must come first. A variant may have several rows, distinguished by field patterns or an `if` guard.
 macro_rules! lines {
     ($type:ident: $($words:literal $variant:ident $fields:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];)+) => {
         #[allow(unused, reason = "not every table needs all of this")]
         impl $type {
-            /// The first words of each row.
+            /// The keywords of each row.
             const ROWS: &[&str] = &[$($words),+];
 
-            /// The words that a line may begin with.
+            /// Returns the words that a line may start with.
             pub fn kinds() -> Vec<&'static str> {
                 let kinds = $type::ROWS.iter().filter_map(|words| words.split(' ').next());
                 let mut kinds: Vec<&str> = kinds.filter(|kind| !kind.is_empty()).collect();
@@ -67,7 +65,7 @@ macro_rules! lines {
                 }
             }
 
-            /// Appends what follows the first words.
+            /// Appends the fields that follow the keywords.
             fn push_fields(&self, out: &mut String) {
                 match self {
                     $($type::$variant $fields $(if $guard)? => {
@@ -76,9 +74,9 @@ macro_rules! lines {
                 }
             }
 
-            /// Takes the fields of the line that began with `word`. The caller checks what comes after them.
+            /// Parses the fields of a line whose first word was `word`. The caller checks for trailing input.
             fn take_fields(word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
-                // If no row fits, the error is that of the row that was read farthest: the sender meant that one.
+                // If no row matches, report the error of the row that got furthest, as the most likely intended one.
                 let (mut least, mut wrong) = (usize::MAX, None);
                 $(if let Some(mut line) = tokens.after_words(word, $words) {
                     let mut read = || {

@@ -1,6 +1,6 @@
-//! A list in an English sentence.
+//! Formats lists for English sentences.
 
-/// `a`, `a and b`, `a, b and c`
+/// Joins the items as `a`, `a and b`, or `a, b and c`.
 #[doc(hidden)]
 pub fn listed(items: &[impl ToString]) -> String {
     match &items.iter().map(ToString::to_string).collect::<Vec<_>>()[..] {

@@ -1,7 +1,7 @@
 use std::sync::{LockResult, PoisonError};
 
-/// Takes a lock, even a poisoned one: `unpoisoned(mutex.lock())`. A thread that panics ends the program, so no other
-/// thread can see what it left half changed.
+/// Ignores lock poisoning: `unpoisoned(mutex.lock())`. A panic in any thread terminates the process, so no other thread
+/// can observe inconsistent state.
 pub fn unpoisoned<T>(result: LockResult<T>) -> T {
     result.unwrap_or_else(PoisonError::into_inner)
 }

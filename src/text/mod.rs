@@ -1,10 +1,11 @@
-//! How to write things as text and read them back; checksums; random numbers; locks.
+//! Text encoding and parsing, and small utilities for checksums, random numbers and locks.
 //!
-//! Everything that the lab writes (wire, disk, log lines) is text in lines. Every text is strict and symmetric:
-//! `decode(encode(x)) == x`, and a line that decodes is exactly the line that encoding its meaning gives. So there is
-//! one way to write each thing, and a checksum over the text is a checksum over the meaning. Versions may differ in two
-//! things: the answers to clients are read with more or fewer [`Fields`], and strings also with hidden characters that
-//! are no escapes.
+//! All formats (wire, disk, log output) are line-based text with a canonical encoding: `decode(encode(x)) == x`, and
+//! every line that decodes is the encoding of its value. A checksum of the text is therefore also a checksum of the
+//! value.
+//!
+//! There are two exceptions, for compatibility between versions. Responses to clients may have extra or missing
+//! [`Fields`], and strings may contain unescaped hidden characters.
 
 pub mod checksum;
 mod error;

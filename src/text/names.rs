@@ -1,4 +1,4 @@
-/// Defines an enum whose variants have one text each, which `Display` writes.
+/// Defines an enum with one string per variant, and generates `ALL`, `name` and `Display` for it.
 macro_rules! names {
     ($(#[$about:meta])* $type:ident: $($(#[$doc:meta])* $variant:ident $word:literal,)+) => {
         $(#[$about])*

@@ -1,14 +1,14 @@
-//! What a mistyped word was meant to be.
+//! Spelling suggestions for mistyped words.
 
-/// The word of `known` that is most like a mistyped word, if one is like it.
+/// Returns the candidate that is most similar to `word`, or `None` if none is close enough.
 pub fn nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    // One letter in three may be wrong; the beginning of a known word is also enough.
+    // Allow one edit per three letters, or a prefix of a candidate.
     let most = word.len().div_ceil(3);
     let near = known.filter(|name| (word.len() >= 2 && name.starts_with(word)) || distance(word, name) <= most);
     near.min_by_key(|name| distance(word, name))
 }
 
-/// How many letters must change, be added, be left out or be swapped with the next to turn one word into the other.
+/// Returns the number of substitutions, insertions, deletions and adjacent swaps that turn `a` into `b`.
 fn distance(one: &str, other: &str) -> usize {
     const MOST: usize = 40;
     let (one, other) = (one.as_bytes(), other.as_bytes());

@@ -1,7 +1,8 @@
-//! Random numbers that are the same for the same seed: xoshiro256** 1.0 (D. Blackman and S. Vigna, "Scrambled Linear
-//! Pseudorandom Number Generators", 2021), seeded through SplitMix64 (G. Steele, D. Lea and C. Flood, "Fast Splittable
-//! Pseudorandom Number Generators", OOPSLA 2014) as its authors advise. Good for time-outs, names and simulations; not
-//! for secrets.
+//! A seedable pseudorandom number generator for timeouts, ids and simulations. It is not cryptographically secure.
+//!
+//! The algorithm is xoshiro256** 1.0 (D. Blackman and S. Vigna, "Scrambled Linear Pseudorandom Number Generators",
+//! 2021). As its authors recommend, it is seeded with SplitMix64 (G. Steele, D. Lea and C. Flood, "Fast Splittable
+//! Pseudorandom Number Generators", OOPSLA 2014).
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -12,7 +13,7 @@ pub struct Random {
     state: [u64; 4],
 }
 
-/// SplitMix64: moves the state and returns the next number.
+/// Advances a SplitMix64 state, and returns the next number.
 fn split_mix(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = *state;
@@ -22,14 +23,13 @@ fn split_mix(state: &mut u64) -> u64 {
 }
 
 impl Random {
-    /// The same seed gives the same numbers.
+    /// Creates a deterministic generator: equal seeds produce equal sequences.
     pub fn from_seed(mut seed: u64) -> Random {
         Random { state: std::array::from_fn(|_| split_mix(&mut seed)) }
     }
 
-    /// Other numbers each time. The seed comes from the operating system, through the keys of std's hash maps (std has
-    /// no other way to it). Each thread draws such a key once and then counts it up, so the process's number and the
-    /// time are mixed in.
+    /// Creates a generator seeded by the operating system. The only source of entropy in std is the key of its hash
+    /// maps. Each thread draws that key once and then increments it, so the process id and the time are mixed in.
     pub fn from_os() -> Random {
         let mut hasher = RandomState::new().build_hasher();
         hasher.write_u32(std::process::id());
@@ -52,10 +52,10 @@ impl Random {
         result
     }
 
-    /// A number below `n`, each equally likely; 0 if `n` is 0.
+    /// Returns a uniformly distributed number in `0..n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        // Multiply and take the upper half. A few lower halves would make some numbers likelier, so these are drawn
-        // again (D. Lemire, "Fast Random Integer Generation in an Interval", 2019).
+        // Use the high half of the product. Reject the few low halves that would bias the result (D. Lemire, "Fast
+        // Random Integer Generation in an Interval", 2019).
         let mut product = u128::from(self.next_u64()) * u128::from(n);
         if (product as u64) < n {
             let uneven = n.wrapping_neg() % n;
@@ -66,13 +66,13 @@ impl Random {
         (product >> 64) as u64
     }
 
-    /// A duration from `min` to `max`, both included, to the nanosecond; `min` if `max` is not greater.
+    /// Returns a duration in `min..=max` with nanosecond resolution, or `min` if `max <= min`.
     pub fn duration(&mut self, min: Duration, max: Duration) -> Duration {
         let width = u64::try_from(max.saturating_sub(min).as_nanos()).unwrap_or(u64::MAX);
         min + Duration::from_nanos(self.below(width.saturating_add(1)))
     }
 
-    /// True once in `n` times; never if `n` is 0.
+    /// Returns true with probability `1 / n`, and never if `n` is 0.
     pub fn one_in(&mut self, n: u64) -> bool {
         n > 0 && self.below(n) == 0
     }

@@ -1,16 +1,17 @@
-//! Looks for a byte. It looks at 32 bytes at a time, which the compiler turns into vector instructions.
+//! Fast byte search. Scans 32 bytes at a time, in a loop that the compiler vectorizes.
 //!
-//! Measured on 64 KiB: 6.6 GB/s; byte by byte 1.3 GB/s; with `bool` and `matches!`, which become branches, 0.6 GB/s.
+//! Measured on 64 KiB: 6.6 GB/s, against 1.3 GB/s byte by byte, and 0.6 GB/s with `bool` and `matches!`, which branch.
 
 const STEP: usize = 32;
 
-/// Where the first such byte is.
+/// Returns the index of the first occurrence of `needle`.
 pub fn find(bytes: &[u8], wanted: u8) -> Option<usize> {
     let at = first(bytes, |byte| u8::from(byte == wanted));
     (at < bytes.len()).then_some(at)
 }
 
-/// How many bytes come before the first for which `wanted` is not 0; a number, so that no branch is needed.
+/// Returns the index of the first byte for which `predicate` is nonzero, or the length if there is none. The predicate
+/// returns a number to avoid branches.
 pub(super) fn first(bytes: &[u8], wanted: impl Fn(u8) -> u8) -> usize {
     let (steps, _) = bytes.as_chunks::<STEP>();
     let is_clean = |step: &&[u8; STEP]| {

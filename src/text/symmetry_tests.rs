@@ -1,11 +1,11 @@
-//! The law of this folder, for each kind of line: the reader reads all that the writer writes, and nothing that the
-//! writer would write in another way.
+//! Test helpers for the two properties of every line format: the parser accepts everything that the encoder produces,
+//! and rejects all non-canonical spellings.
 
 use super::random::Random;
 use super::{Strings, is_hidden, quote};
 use crate::effort::cases;
 
-/// Any letters, often those that stand for something else in a line or need an escape.
+/// Returns a random string, biased towards characters that are part of the line syntax or need escaping.
 pub fn any_text(random: &mut Random) -> String {
     let special = ['"', '\\', '\n', '\r', '\t', '\0', '\u{1f}', '\u{7f}', '\u{80}', '\u{9f}', '\u{a0}', 'é'];
     let more = ['\u{61c}', 'ا', '\u{200e}', '\u{2028}', '\u{202e}', '\u{2069}', '…', '→', '😀', 'u', '{', '}'];
@@ -19,8 +19,8 @@ pub fn any_text(random: &mut Random) -> String {
         .collect()
 }
 
-/// `again` reads a line and writes what it means; `None` if it is refused. Each of these lines comes back, also with
-/// more in its strings, and with another number wherever that is possible.
+/// Asserts that each line round-trips, also with longer strings, and with other numbers if the parser accepts them.
+/// `reencode` parses a line and encodes it again, or returns `None` if the line is rejected.
 #[track_caller]
 pub fn lines_come_back(lines: &[&str], again: impl Fn(&str) -> Option<String>) {
     let mut random = Random::from_seed(1);
@@ -35,7 +35,7 @@ pub fn lines_come_back(lines: &[&str], again: impl Fn(&str) -> Option<String>) {
     }
 }
 
-/// A damaged line is refused, unless it is exactly how the writer writes another value. Nothing panics.
+/// Asserts that a corrupted line is either rejected or the canonical encoding of another value, and causes no panic.
 #[track_caller]
 pub fn nothing_else_reads(lines: &[&str], again: impl Fn(&str) -> Option<String>) {
     let mut random = Random::from_seed(2);
@@ -47,7 +47,7 @@ pub fn nothing_else_reads(lines: &[&str], again: impl Fn(&str) -> Option<String>
             _ => damage(&mut damaged, &mut random),
         }
         let Ok(damaged) = String::from_utf8(damaged) else { continue };
-        // The reader takes a hidden character that is no escape, and the writer makes an escape of it.
+        // The parser accepts unescaped hidden characters, but the encoder escapes them.
         if damaged.contains(|c: char| is_hidden(c) && !c.is_control()) {
             continue;
         }
@@ -63,7 +63,7 @@ fn with_longer_strings(line: &str, random: &mut Random) -> String {
     let (mut strings, mut inside, mut longer) = (Strings::default(), false, String::new());
     for letter in line.chars() {
         let was_inside = std::mem::replace(&mut inside, strings.step(letter));
-        // An empty string stays empty: that may be all that the line allows there.
+        // Leave empty strings empty, because the format may require that.
         if was_inside && !inside && !longer.ends_with('"') {
             let more = quote(&any_text(random));
             longer.push_str(&more[1..more.len() - 1]);
@@ -81,7 +81,7 @@ fn with_another_number(line: &str, random: &mut Random) -> String {
     format!("{before}{number_of_any_size}{}", number.trim_start_matches(|c: char| c.is_ascii_digit()))
 }
 
-/// A word is missing, there twice, or in the place of another.
+/// Removes, duplicates or swaps a random word.
 fn misplaced(line: &str, random: &mut Random) -> String {
     let mut words: Vec<&str> = line.split(' ').collect();
     let [one, other] = [(); 2].map(|()| random.below(words.len() as u64) as usize);
@@ -93,7 +93,7 @@ fn misplaced(line: &str, random: &mut Random) -> String {
     words.join(" ")
 }
 
-/// Some bytes are wrong, missing or too many.
+/// Randomly inserts, removes or replaces bytes, or truncates the input.
 pub fn damage(bytes: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..=random.below(2) {
         let at = random.below(bytes.len() as u64 + 1) as usize;

@@ -1,11 +1,11 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A time of day, `12:00:07.416`. After midnight it begins again.
+/// A time of day, formatted as `12:00:07.416`. Wraps around at midnight.
 pub struct TimeOfDay(pub Duration);
 
 impl TimeOfDay {
-    /// Reads it back. It does not check the ranges: the caller prints the time again and compares.
+    /// Parses a time of day without validating the ranges. The caller must format the result and compare it to `text`.
     pub fn read(text: &str) -> Option<TimeOfDay> {
         let digits = |range: std::ops::Range<usize>| text.get(range)?.parse::<u64>().ok();
         let seconds = (digits(0..2)? * 60 + digits(3..5)?) * 60 + digits(6..8)?;
@@ -20,7 +20,7 @@ impl fmt::Display for TimeOfDay {
     }
 }
 
-/// A length of time, as people say it: `0.4 s`, `46 s`, `2 min 5 s`, `3 h 20 min`.
+/// Formats a duration for people: `0.4 s`, `46 s`, `2 min 5 s`, `3 h 20 min`.
 pub fn lasting(duration: Duration) -> String {
     match (duration.as_millis() + 500) / 1000 {
         0..10 => format!("{:.1} s", duration.as_secs_f64()),

@@ -1,5 +1,5 @@
-//! Reads one line, token by token. Exactly one space separates two tokens; each number has one form; the reader skips
-//! nothing.
+//! A strict tokenizer for one line. Tokens are separated by exactly one space, numbers must be in canonical form, and
+//! no input is skipped.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -9,11 +9,11 @@ use super::quote::{shorten, split_quoted};
 use super::search::find;
 use super::value::{Word, values};
 
-/// The largest number in any text, so also the largest term, index and sequence number: 2^53 - 1. Every reader of JSON
-/// takes it exactly, and it is beyond any run and far from overflow.
+/// The largest number in any format, and thus the largest term, index and sequence number: 2^53 - 1. Every JSON parser
+/// represents it exactly. No run reaches it, and it is far from overflowing a `u64`.
 pub const MAX_NUMBER: u64 = (1 << 53) - 1;
 
-/// A decimal number up to [`MAX_NUMBER`]: digits alone, no sign, no leading zero.
+/// Parses a decimal number up to [`MAX_NUMBER`]. Rejects signs and leading zeros.
 pub fn number(text: &str) -> Option<u64> {
     let bytes = text.as_bytes();
     if bytes.is_empty() || bytes.len() > 16 || (bytes[0] == b'0' && bytes.len() > 1) {
@@ -30,7 +30,7 @@ pub fn number(text: &str) -> Option<u64> {
     (number <= MAX_NUMBER).then_some(number)
 }
 
-/// Appends a number in decimal. Any `u64` is written, but [`number`] reads those up to [`MAX_NUMBER`].
+/// Appends a number in decimal. Accepts any `u64`, although [`number`] parses only up to [`MAX_NUMBER`].
 pub fn push_number(out: &mut String, mut number: u64) {
     let mut digits = [0; 20];
     let mut start = digits.len();
@@ -53,7 +53,7 @@ values! {
 
 const _: () = assert!(MAX_NUMBER == 9_007_199_254_740_991);
 
-/// Exactly `digits` hexadecimal digits, in lower case; at most 16.
+/// Parses exactly `digits` lowercase hexadecimal digits. `digits` must be at most 16.
 pub fn hex(text: &str, digits: usize) -> Option<u64> {
     let strict = text.len() == digits && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if strict { u64::from_str_radix(text, 16).ok() } else { None }
@@ -66,7 +66,7 @@ pub fn push_hex(out: &mut String, number: u64, digits: u32) {
     }
 }
 
-/// The words with commas and an "or", for errors: `heal, pause or crash`.
+/// Joins alternatives for an error message: `heal, pause or crash`.
 pub fn one_of(words: &[&str]) -> String {
     match words {
         [words @ .., last] if !words.is_empty() => format!("{} or {last}", words.join(", ")),
@@ -74,14 +74,14 @@ pub fn one_of(words: &[&str]) -> String {
     }
 }
 
-/// A reader over one line. Errors begin with the name of what is being read, see [`Tokens::about`].
+/// A cursor over the tokens of one line. Error messages start with the context set by [`Tokens::about`].
 #[derive(Clone, Debug)]
 pub struct Tokens<'a> {
     about: &'a str,
     rest: &'a str,
-    /// Nothing has been read yet, so the next token has no space before it.
+    /// True until the first token is consumed. That token has no leading space.
     fresh: bool,
-    /// Where the fields begin that have no fixed order.
+    /// The part of the line whose fields may be in any order, if there is one.
     fields: Option<&'a str>,
 }
 
@@ -90,39 +90,39 @@ impl<'a> Tokens<'a> {
         Tokens { about: "", rest: line, fresh: true, fields: None }
     }
 
-    /// From here on, fields may come in any order, with unknown ones between them.
+    /// Allows the remaining fields to be in any order, and mixed with unknown fields.
     pub fn fields_by_name(&mut self) {
         self.fields = Some(self.rest);
     }
 
-    /// All fields, if they may come in any order.
+    /// Returns a cursor over the unordered fields, or `None` unless [`Tokens::fields_by_name`] was called.
     pub fn named_fields(&self) -> Option<Tokens<'a>> {
         self.fields.map(|rest| Tokens { rest, ..self.clone() })
     }
 
-    /// Names what is being read (`append-entries`), for errors.
+    /// Sets the context for error messages, such as `append-entries`.
     pub fn about(&mut self, name: &'a str) {
         self.about = name;
     }
 
-    /// An error about what is being read.
+    /// Creates an error, prefixed with the context.
     pub fn error(&self, what: impl Display) -> TextError {
         let about = self.about;
         TextError(if about.is_empty() { what.to_string() } else { format!("{about}: {what}") })
     }
 
-    /// An error that says what was expected in the place `name`, and what was found.
+    /// Creates an "expected …, found …" error for the token called `name`.
     pub fn expected(&self, name: &str, expected: impl Display, found: &str) -> TextError {
         let name = if name.is_empty() { name.to_owned() } else { format!("{name} ") };
         self.error(format_args!("{name}expected {expected}, found {}", shorten(found)))
     }
 
-    /// The same where the place needs no name.
+    /// Like [`Tokens::expected`], but without a token name.
     pub fn wanted(&self, expected: impl Display, found: &str) -> TextError {
         self.error(format_args!("expected {expected}, found {}", shorten(found)))
     }
 
-    /// An error about a word that should be one of `kinds`.
+    /// Creates an error for a word that is not one of `kinds`.
     pub fn unknown(&self, kinds: &[&str], word: &str) -> TextError {
         let about = if self.about == word { "" } else { self.about };
         Tokens { about, ..self.clone() }.wanted(one_of(kinds), word)
@@ -132,25 +132,23 @@ impl<'a> Tokens<'a> {
         self.rest.is_empty()
     }
 
-    /// The line from the next token on, without the space before it; `None` if the line has ended
-    /// or something other than one space comes.
+    /// Returns the rest of the line after the separating space, or `None` if that space is missing.
     fn next_token(&self) -> Option<&'a str> {
         if self.fresh { Some(self.rest) } else { self.rest.strip_prefix(' ') }
     }
 
-    /// The next word without taking it; empty at the end.
+    /// Returns the next word without consuming it, or an empty string at the end of the line.
     pub fn peek(&self) -> &'a str {
         let rest = self.next_token().unwrap_or("");
         &rest[..word_len(rest)]
     }
 
-    /// Does the next word begin like this? Looks at no more of it: it may be a long string.
+    /// Returns whether the next token starts with `prefix`. Does not scan the whole token, which may be a long string.
     pub fn begins(&self, start: &str) -> bool {
         self.next_token().is_some_and(|rest| rest.starts_with(start))
     }
 
-    /// Takes the next word: everything up to a space or the end, at least one character. `name` is the word's name in
-    /// errors.
+    /// Consumes a non-empty word, up to the next space or the end of the line. `name` describes it in errors.
     pub fn word(&mut self, name: &str) -> Result<&'a str, TextError> {
         let rest = self.next_token().unwrap_or("");
         let len = word_len(rest);
@@ -162,19 +160,20 @@ impl<'a> Tokens<'a> {
         Ok(&rest[..len])
     }
 
-    /// Takes exactly this word.
+    /// Consumes the next word, which must equal `word`.
     pub fn literal(&mut self, word: &str) -> Result<(), TextError> {
         let found = self.word(word)?;
         if found == word { Ok(()) } else { Err(self.expected("the line", format_args!("\"{word}\""), found)) }
     }
 
-    /// Takes the word that says what follows it. If no word comes next, returns the rest of the line, for an error.
+    /// Consumes the keyword that identifies the kind of line. If there is none, returns the rest of the line for use in
+    /// an error.
     pub fn kind(&mut self) -> &'a str {
         let rest = self.rest;
         self.word("").unwrap_or(rest)
     }
 
-    /// What follows `words`, if the line begins with them. The caller has already taken the `first` word.
+    /// Returns a cursor positioned after `words`, if the line starts with them. The word `first` is already consumed.
     pub fn after_words(&self, first: &str, words: &str) -> Option<Tokens<'a>> {
         let more = words.strip_prefix(first)?;
         let mut line = self.clone();
@@ -182,12 +181,12 @@ impl<'a> Tokens<'a> {
         fits.then_some(line)
     }
 
-    /// Takes this word if it comes next.
+    /// Consumes the next word if it equals `word`, and returns whether it did.
     pub fn take(&mut self, word: &str) -> bool {
         self.peek() == word && self.literal(word).is_ok()
     }
 
-    /// Takes `name=value`, where `name` includes its `=`.
+    /// Consumes and parses `name=value`. `name` includes the `=`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
         let Some(value) = self.peek().strip_prefix(name) else {
             return Err(self.error(format_args!("expected {name}, found {}", shorten(self.peek_or_rest()))));
@@ -202,12 +201,12 @@ impl<'a> Tokens<'a> {
         if self.peek().is_empty() { self.rest } else { self.peek() }
     }
 
-    /// Takes a word that is a value; `name` is its name in errors.
+    /// Consumes a word and parses it as a `T`. `name` describes it in errors.
     pub fn value<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
         self.read_word(name, T::LIKE, T::read)
     }
 
-    /// Takes a word and reads it; `expected` says what `read` knows, for errors.
+    /// Consumes a word and parses it with `read`. `expected` describes the valid values in errors.
     pub fn read_word<T>(
         &mut self,
         name: &str,
@@ -218,7 +217,7 @@ impl<'a> Tokens<'a> {
         read(word).ok_or_else(|| self.expected(name, expected, word))
     }
 
-    /// Takes a quoted string, which may be empty.
+    /// Consumes a quoted string, which may be empty.
     pub fn string(&mut self, name: &str) -> Result<Cow<'a, str>, TextError> {
         let rest = match self.next_token() {
             Some(rest) if rest.starts_with('"') => rest,
@@ -230,12 +229,12 @@ impl<'a> Tokens<'a> {
         Ok(text)
     }
 
-    /// The rest of the line, with the space before it; after this the line has ended.
+    /// Consumes the rest of the line, including its leading space.
     pub fn rest(&mut self) -> &'a str {
         std::mem::take(&mut self.rest)
     }
 
-    /// Checks that nothing is left.
+    /// Returns an error if any input is left.
     pub fn end(&self) -> Result<(), TextError> {
         if self.rest.is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Reads UTF-16 as UTF-8. Windows PowerShell saves output as UTF-16 when it is sent to a file with `>`.
+//! Converts UTF-16 input to UTF-8. Windows PowerShell writes UTF-16 when output is redirected to a file with `>`.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
@@ -10,7 +10,7 @@ pub enum ByteOrder {
 }
 
 impl ByteOrder {
-    /// The byte order by the mark at the beginning of a file. `None`: the file is not UTF-16.
+    /// Detects the byte order mark at the start of a file. Returns `None` if there is no UTF-16 mark.
     pub fn of(head: &[u8]) -> Option<ByteOrder> {
         match head {
             [0xff, 0xfe, ..] => Some(ByteOrder::Little),
@@ -20,7 +20,7 @@ impl ByteOrder {
     }
 }
 
-/// The input as it is, or in UTF-8 if it begins as UTF-16. A reader of the result gets the errors of the input.
+/// Wraps `input` so that it is converted to UTF-8 if it starts with a UTF-16 byte order mark. I/O errors are passed on.
 pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     let mut input = BufReader::new(input);
     match input.fill_buf().ok().and_then(ByteOrder::of) {
@@ -29,11 +29,11 @@ pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     }
 }
 
-/// The text of `input` in UTF-8. Half a character becomes a byte that UTF-8 never has, so its reader finds it.
+/// A reader that converts UTF-16 to UTF-8. An incomplete character becomes an invalid byte, so the consumer detects it.
 pub struct Utf8<R> {
     input: R,
     order: ByteOrder,
-    /// Not decoded yet: half a unit, or half a character.
+    /// Input that cannot be decoded yet: an incomplete code unit or surrogate pair.
     bytes: Vec<u8>,
     text: VecDeque<u8>,
 }
@@ -51,7 +51,7 @@ impl<R: BufRead> Utf8<R> {
             ByteOrder::Big => u16::from_be_bytes([pair[0], pair[1]]),
         };
         let mut units: Vec<u16> = self.bytes.chunks_exact(2).map(unit).collect();
-        // The second half of this character comes with the next bytes.
+        // Keep a trailing high surrogate until its low surrogate arrives.
         units.pop_if(|last| !end && (0xd800..0xdc00).contains(last));
         self.bytes.drain(..2 * units.len());
         for char in char::decode_utf16(units) {

@@ -1,14 +1,14 @@
-//! Values: each has one text, the same wherever it stands.
+//! Values that are encoded as a single word, the same way in every kind of line.
 
-/// A value of one word.
+/// A value that is encoded as a single word.
 pub trait Word: Sized {
-    /// What a reader expects, for errors.
+    /// Describes the expected format, for error messages.
     const LIKE: &'static str;
     fn push_value(&self, out: &mut String);
     fn read(word: &str) -> Option<Self>;
 }
 
-/// Describes values: what a reader expects, how one is appended, and how its word is read.
+/// Implements [`Word`] for each type from a description of its format, an encoder, and a parser.
 macro_rules! values {
     ($($type:ty: $like:literal, $push:expr, $read:expr;)+) => {$(
         impl Word for $type {

@@ -1,16 +1,20 @@
-//! Which processes a node trusts. Like the algorithm, which asks here, it is pure: data in, data out.
+//! Detects nodes that have lost their disks, and excludes them until they are readmitted.
 //!
-//! A node that comes back with an empty disk has forgotten its votes and its entries: trusted as before, it could give
-//! a second vote in a term, or let a majority forget what it had promised (rethinkdb #5289). So the disk of each node
-//! is part of what is replicated, as a configuration is (thesis §4.1): the no-op that opens a term names the disks that
-//! the leader knows and no entry before it has named. A node that is named is trusted with that disk alone.
+//! This is an extension. The Raft paper does not have it, because it assumes that stable storage is never lost. A node
+//! that restarts with an empty disk has forgotten its votes and entries. If its peers still trusted it, it could vote
+//! twice in one term, or help a majority to lose committed entries (rethinkdb #5289).
 //!
-//! The fix for a lost disk is an entry, Readmit, committed by a majority without that node. That majority holds
-//! everything that was ever committed, and no candidate without the entry can win any more. As long as the entry is not
-//! committed, a node that has it trusts neither the lost disk nor the new one: the lost one may be put back. From its
-//! commit on the new one is trusted, its votes in later terms only.
+//! **Registration.** Each data directory has a random disk id. These ids are replicated through the log, like a
+//! configuration (thesis §4.1). The no-op entry at the start of a term registers every disk that the leader knows and
+//! that is not yet registered. From then on, a node is trusted only with its registered disk. Messages from an
+//! untrusted process change no persistent state, and the process is forgotten when its connection closes.
 //!
-//! What an untrusted process says changes nothing that lasts, and is forgotten when its connection ends.
+//! **Readmission.** A Readmit entry replaces a lost disk. It is committed by a majority that excludes the affected
+//! node. That majority has every committed entry, and a candidate without the Readmit can no longer win. While the
+//! entry is uncommitted, a node that has it trusts neither the new disk nor the old one, which might still be restored.
+//! Once it is committed, the new disk is trusted, but its votes count only in later terms.
+//!
+//! Like the `raft` module that calls it, this module does no I/O.
 
 mod rules;
 
@@ -23,47 +27,47 @@ use crate::types::{
 };
 pub use rules::TrustRules;
 
-/// The entries of the log that name disks or readmit a node, committed or not; those before it are in a snapshot.
+/// The committed and uncommitted log entries that register disks or readmit a node. Excludes compacted entries.
 pub type DiskEntries = BTreeMap<Index, Entry>;
 
-/// What a node knows of the disks of the others and of its own.
+/// One node's view of which disks are trusted, including its own.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    /// This node's hello as it is before any entry has named its cluster and its disk.
+    /// This node's initial hello, without the cluster id and readmission that it learns from the log.
     own: Hello,
     rules: &'static dyn TrustRules,
-    /// What the committed entries say of cluster and disks. It is on this node's disk too.
+    /// The cluster id and the trusted disks, according to the committed entries. Also stored on disk.
     identity: Identity,
-    /// The untrusted processes whose connections are open.
+    /// The hellos of the connected peers that this node does not trust.
     strangers: BTreeMap<NodeId, Hello>,
-    /// The peers that do not trust this node and whose connections are open.
+    /// The connected peers that do not trust this node.
     refused_by: BTreeSet<NodeId>,
-    /// The last hello of each trusted peer. Answers go only to the process that said it.
+    /// The latest hello of each trusted peer. Replies are sent only to the process that sent this hello.
     last_hello: BTreeMap<NodeId, Hello>,
 }
 
-/// What to do about a process that says something.
+/// Whether the sender of a message is trusted. Returned by [`Trust::check_sender`].
 #[derive(Debug)]
 pub enum Standing {
-    /// It is trusted.
+    /// The sender is trusted.
     Trusted,
-    /// It is trusted, and replaces the process that was heard before: answers to that one must not be sent.
+    /// The sender is trusted, and replaces an earlier process of that node. Replies to the earlier one must be dropped.
     Replaced,
-    /// It is not trusted: log `complaint`, and tell it `refuse`, the disk that the log names for it. Each is `None` if
-    /// there is nothing to say.
+    /// The sender is not trusted. The caller logs the error `complaint`, and sends a refusal with the sender's
+    /// registered disk, `refuse`. Either step is skipped if its field is `None`.
     Untrusted { complaint: Option<String>, refuse: Option<DiskId> },
 }
 
-/// What to do about a client's wish that a node be trusted again.
+/// The outcome of a readmit request.
 #[derive(Debug)]
 pub enum Readmission {
-    /// Readmit it with this disk.
+    /// The node can be readmitted with this disk.
     With(DiskId),
-    /// Only the leader can.
+    /// This node is not the leader, so the client must be redirected.
     AskLeader,
-    /// It is trusted, or has not connected.
+    /// There is nothing to do: the node is already trusted, or is not connected.
     NotRefused,
-    /// It cannot be readmitted, and why.
+    /// The node cannot be readmitted, for the given reason.
     Cannot(String),
 }
 
@@ -73,7 +77,7 @@ impl Trust {
         Trust { own, rules, identity, strangers, refused_by: BTreeSet::new(), last_hello: BTreeMap::new() }
     }
 
-    /// How this node introduces itself in the first line on each connection.
+    /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
         let known = self.identity.disks.get(&self.own.node).filter(|known| known.id == self.own.disk.id);
         Hello { cluster: self.identity.cluster, disk: *known.unwrap_or(&self.own.disk), ..self.own }
@@ -83,17 +87,20 @@ impl Trust {
         &self.identity
     }
 
-    /// The disk of the process that this step answers; `None`: no trusted process of the peer was heard yet.
+    /// Returns the disk in the peer's latest trusted hello, if any. Replies are addressed to the process with this
+    /// disk.
     pub fn answers_are_for(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// The disk of the peer; `None` if the peer is not trusted. (Then an ERROR line names its disk.)
+    /// Returns the peer's disk, or `None` if the peer is not trusted. An untrusted disk is logged in an ERROR line
+    /// instead.
     pub fn met(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).filter(|_| !self.strangers.contains_key(&peer)).map(|hello| hello.disk.id)
     }
 
-    /// Judges the sender of a message. `None`: it has only said hello, or its message is still arriving.
+    /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
+    /// has arrived, or if the message is still incomplete.
     pub fn hear(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
         let node = from.node;
         let Some(why) = self.distrust(from, message.map_or(0, Message::shown_term), log) else {
@@ -117,15 +124,17 @@ impl Trust {
         Standing::Untrusted { complaint: Some(self.complaint(from, why, log)), refuse }
     }
 
-    /// A connection on which the peer was heard has ended.
+    /// Forgets that the peer is untrusted or has refused this node. Called when a connection from the peer closes.
     pub fn forget(&mut self, peer: NodeId) {
         self.strangers.remove(&peer);
         self.refused_by.remove(&peer);
     }
 
-    /// The peer does not trust this node's disk: it knows `disk`. Only a node that knows no cluster yet acts on that,
-    /// and waits. Otherwise two nodes that have lost their disks could found a new cluster beside the old one. Returns
-    /// what to log, and whether this node waits.
+    /// Handles a refusal from the peer `by`, which expects this node to have `disk`. Returns the message to log and
+    /// whether this node must wait instead of voting, or `None` if the refusal is ignored.
+    ///
+    /// Only a node that has no cluster id yet waits. If it did not, two nodes that have lost their disks could form a
+    /// new cluster next to the old one.
     pub fn refused(&mut self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
         let Hello { node, disk: Disk { id: own, .. }, .. } = self.own;
         if disk == own || self.distrust_itself(log).is_some() {
@@ -144,8 +153,8 @@ impl Trust {
         Some((text, true))
     }
 
-    /// May this node vote in `term`, for itself or another? It does not know whom it voted for with the disk that it
-    /// has lost.
+    /// Checks whether this node may vote in `term`, for itself or for another node. After losing its disk, a node does
+    /// not know which votes it has already cast.
     pub fn may_vote_in(&self, term: Term, log: &DiskEntries) -> Result<(), Reason> {
         if self.distrust_itself(log).is_some() {
             return Err(Reason::OtherDisk);
@@ -158,29 +167,31 @@ impl Trust {
         if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
     }
 
-    /// Does the cluster distrust this node? Its own log may say so, or its leader; without a leader, any peer.
+    /// Returns whether this node's own log or its leader rejects its disk. If there is no leader, any peer's refusal
+    /// counts.
     pub(crate) fn is_rejected(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
         let counts = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
         self.distrust_itself(log).is_some() || self.refused_by.iter().any(counts)
     }
 
-    /// Does a vote of this peer count in `term`? (A node that knows of a readmission has heard the leader of that
-    /// term, and stands for election in later terms only. So this is a second check.)
+    /// Returns whether a vote from this peer counts in `term`. This is a redundant safety check: a node that knows of a
+    /// readmission has already reached that term, so it campaigns only in later terms.
     pub fn vote_counts(&self, from: NodeId, term: Term) -> bool {
         self.identity.since(from).term < term
     }
 
-    /// The disk with which the peer was readmitted, if its votes in `term` count.
+    /// Returns the disk with which the peer was readmitted. `None` if it never was, or its vote does not count in
+    /// `term`.
     pub fn readmitted_with(&self, peer: NodeId, term: Term) -> Option<DiskId> {
         let disk = self.identity.disks.get(&peer).filter(|disk| disk.since > EntryId::ZERO)?;
         self.vote_counts(peer, term).then_some(disk.id)
     }
 
-    /// The entry that names the disks that no entry has named yet, if there are any. The first such entry also names
-    /// the cluster.
+    /// Returns a command that registers all known but unregistered disks, or `None` if there are none. The first such
+    /// command also sets the cluster id.
     pub fn names(&self, log: &DiskEntries) -> Option<Command> {
-        // Names only processes of this cluster. Its name may come from an uncommitted entry: a leader's log has all
-        // that is committed, so it is the right one.
+        // Skip processes of other clusters. The cluster id may come from an uncommitted entry. That is safe, because a
+        // leader's log contains all committed entries.
         let cluster = self.cluster(log);
         let ours = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
         let all = self.last_hello.values().chain([&self.own]).filter(ours).map(|hello| (hello.node, hello.disk.id));
@@ -194,8 +205,7 @@ impl Trust {
         (is_first || !disks.is_empty()).then(|| Command::Names(Names { cluster, disks }.into()))
     }
 
-    /// A client wants the node to be trusted with the disk that it has come back with. `leads`: this node is the
-    /// leader.
+    /// Decides a client's request to readmit `node` with its new disk. `is_leader` refers to this node.
     pub fn readmission(&self, node: NodeId, leads: bool, log: &DiskEntries) -> Readmission {
         let stranger = self.strangers.get(&node);
         let why = stranger.and_then(|hello| self.distrust(hello, 0, log));
@@ -213,8 +223,8 @@ impl Trust {
         }
     }
 
-    /// What the committed log says about disks once the entries from `first` to `last` are committed. `None`: those say
-    /// nothing about disks.
+    /// Returns the identity that results from committing the entries `first..=last`, or `None` if none of them concerns
+    /// disks.
     pub fn committed(&self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity> {
         let mut entries = log.range(first..=last).map(|(_, entry)| entry).peekable();
         entries.peek()?;
@@ -223,8 +233,8 @@ impl Trust {
         Some(identity)
     }
 
-    /// Takes over `identity`: what the committed log now says about cluster and disks. Returns the nodes that it
-    /// readmits; `None`: nothing has changed.
+    /// Replaces the identity with a newly committed one. Returns the nodes that it readmits, or `None` if it is
+    /// unchanged.
     pub fn adopt(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
         let before = std::mem::replace(&mut self.identity, identity);
         if before == self.identity {
@@ -239,7 +249,7 @@ impl Trust {
         Some(now.filter(|(node, disk)| disk.since > before.since(*node)).collect())
     }
 
-    /// The nodes that are not trusted, as this node sees it, and why.
+    /// Returns the nodes that this node does not trust, each with the reason.
     pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
         let why = |node: NodeId| match self.strangers.get(&node) {
             _ if node == self.own.node => self.distrust_itself(log).or(self.unnamed(node)),
@@ -263,7 +273,7 @@ impl Trust {
         }
     }
 
-    /// Why no readmission can work: too few nodes have kept their disks.
+    /// Returns an error message if so many nodes have lost their disks that no Readmit can be committed.
     fn lost_majority(&self, log: &DiskEntries) -> Option<String> {
         let size = self.own.size as usize;
         (size - self.strangers.len() < majority(size)).then(|| {
@@ -279,7 +289,7 @@ impl Trust {
         })
     }
 
-    /// The cluster that an entry has named, committed or not.
+    /// Returns the cluster id, even if its entry is not yet committed.
     fn cluster(&self, log: &DiskEntries) -> Option<ClusterId> {
         let in_log = |entry: &Entry| match &entry.command {
             Command::Names(names) => names.cluster,
@@ -288,7 +298,7 @@ impl Trust {
         self.identity.cluster.or_else(|| log.values().find_map(in_log))
     }
 
-    /// The disk with which an entry has named the node, committed or not.
+    /// Returns the node's registered disk, even if the registration is not yet committed.
     fn named(&self, node: NodeId, log: &DiskEntries) -> Option<DiskId> {
         let in_log = |entry: &Entry| match &entry.command {
             Command::Names(names) => names.disks.get(&node).copied(),
@@ -298,18 +308,18 @@ impl Trust {
         known.or_else(|| log.values().find_map(in_log))
     }
 
-    /// The last Readmit of the node that is in the log and not known to be committed.
+    /// Returns the node's latest Readmit entry that is not known to be committed.
     fn readmitting(&self, node: NodeId, log: &DiskEntries) -> Option<EntryId> {
         log.values().rev().find(|entry| self.readmits(entry) == Some(node)).map(|entry| entry.id)
     }
 
-    /// The node whose Readmit is in the log and not known to be committed. There is one at the most, as with changes of
-    /// the membership (thesis §4.1): with two untrusted nodes at a time, too few might be left to commit either entry.
+    /// Returns the node that has an uncommitted Readmit entry. As with membership changes (thesis §4.1), there is at
+    /// most one: with two untrusted nodes, too few might remain to commit either entry.
     fn being_readmitted(&self, log: &DiskEntries) -> Option<NodeId> {
         log.values().find_map(|entry| self.readmits(entry))
     }
 
-    /// The node that this entry will readmit once it is known to be committed.
+    /// Returns the node that `entry` readmits, if it is a Readmit that is not known to be committed.
     fn readmits(&self, entry: &Entry) -> Option<NodeId> {
         match entry.command {
             Command::Readmit { node, .. } if entry.id > self.identity.since(node) => Some(node),
@@ -321,17 +331,18 @@ impl Trust {
         self.distrust(&self.hello(), 0, log)
     }
 
-    /// Why a process is not trusted; `None`: it is. Its log is known to hold an entry of the term `shown`; 0: of none.
+    /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the latest term of which the
+    /// sender's log is known to have an entry, or 0.
     fn distrust(&self, hello: &Hello, shown: Term, log: &DiskEntries) -> Option<Distrust> {
         if hello.cluster.is_some_and(|theirs| self.identity.cluster.is_some_and(|ours| ours != theirs)) {
             return Some(Distrust::OtherCluster);
         }
-        // The process may know that a Readmit is committed before this node does. (A process that knows no cluster has
-        // no committed entry, so its claim does not count.)
+        // The sender may learn before this node that its Readmit is committed. A sender without a cluster id has no
+        // committed entries, so its claim is ignored.
         let claims = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
-        // If the process has an entry of a later term than the Readmit, its log lacks the Readmit (with it, the process
-        // would not trust itself). So the Readmit was never committed. This node must listen to the process, or it
-        // would keep the Readmit for ever.
+        // If the sender has an entry of a later term than the Readmit, its log lacks the Readmit (otherwise it would
+        // distrust itself), which means that the Readmit was never committed. This node must accept the sender's
+        // messages, or it would keep the stale Readmit forever.
         let overtaken = |by: EntryId| claims >= by || shown > by.term;
         if self.readmitting(hello.node, log).is_some_and(|by| !overtaken(by)) {
             return Some(Distrust::BeingReadmitted);
@@ -343,7 +354,8 @@ impl Trust {
         }
     }
 
-    /// A readmission that is not committed yet, or not known to the node itself: until then it does not vote.
+    /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. Until
+    /// then, the node does not vote.
     fn unaware(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
         let since = self.identity.since(node);
         let unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
