@@ -1,14 +1,14 @@
-# Three nodes, or five; a demo client; a container for your commands; a web server. README.md has the commands.
+# Runs three or five nodes, a demo client, a container for your commands, and a web server. See README.md for usage.
 #
-# A setting below can be given for one run. In bash and zsh: PRE_VOTE=off docker compose up
+# The settings below can be overridden for one run. In bash and zsh: PRE_VOTE=off docker compose up
 
 x-node: &node
   image: raft-lab
-  # node_1 builds the image, once for all services. No registry has it.
+  # node_1 builds the image for all services. It is not published to any registry.
   pull_policy: never
-  # Without an init the node is process number 1, which ignores SIGTERM: a stop would take 10 s.
+  # Without an init process, the node would be PID 1 and ignore SIGTERM, so stopping it would take 10 s.
   init: true
-  # The name of a stopped node is gone: do not wait long for a server that does not know it either.
+  # Docker forwards lookups of a stopped node's name to the upstream DNS server. Make them fail quickly.
   dns_opt: ["timeout:1", "attempts:1"]
 
 x-settings: &settings
@@ -17,9 +17,9 @@ x-settings: &settings
   HEARTBEAT_INTERVAL_MS: ${HEARTBEAT_INTERVAL_MS:-2000}
   PRE_VOTE: ${PRE_VOTE:-on}
   SNAPSHOT_LOG_BYTES: ${SNAPSHOT_LOG_BYTES:-4194304}
-  # Students may break the nodes on purpose: client fault, partition, split-vote.
+  # Let students inject faults with client fault, partition and split-vote.
   FAULTS: ${FAULTS:-on}
-  # Nothing here is a terminal, yet a person reads it.
+  # The output is not a terminal, but it is read by a person.
   COLOR: ${COLOR:-always}
   NO_COLOR: ${NO_COLOR:-}
 
@@ -28,10 +28,10 @@ x-client: &client
   entrypoint: ["client"]
   healthcheck: { disable: true }
 
-# `up --wait` takes a service without a check for a failure.
+# `up --wait` treats a service without a health check as failed.
 x-web: &web
   <<: *client
-  # So `up node_1 node_2 node_3 web` starts it, too.
+  # Makes `up node_1 node_2 node_3 web` start lab as well.
   depends_on: ["lab"]
   healthcheck: { test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080"] }
 
@@ -74,18 +74,19 @@ services:
     environment: { <<: *settings, NODE_ID: 5 }
     volumes: ["node_5:/data"]
 
-  # No depends_on: `run --rm client` would start a node again that was stopped on purpose. No CLUSTER_SIZE: the client
-  # asks the nodes.
+  # No depends_on, because `run --rm client` would then restart deliberately stopped nodes. No CLUSTER_SIZE, because
+  # the client gets the size from the nodes.
   client:
     <<: *client
     container_name: client
     environment: { HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
     command: ["demo", "--at-start"]
 
-  # For `docker exec lab client …`. It has no ports, so it also runs if those of `web` are taken.
+  # The target of `docker exec lab client …`. It publishes no ports, so it runs even if the ports of `web` are taken.
   #
-  # Since 2.39, `up` shows nothing more of a container that was stopped and started by hand, so `watch --restarted` repeats
-  # the lines of such nodes. Compose 1 shows them itself; it sets no COMPOSE_PROJECT_NAME. If `watch` ends, lab keeps running.
+  # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
+  # it. This is skipped on Compose 1, which shows that output itself and does not set COMPOSE_PROJECT_NAME.
+  # The container keeps running if `watch` exits.
   lab:
     <<: *node
     container_name: lab
@@ -97,8 +98,8 @@ services:
       - test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" client watch --restarted; exec sleep infinity
     healthcheck: { test: ["CMD", "true"] }
 
-  # Reachable from this machine only. Docker takes just these ports or fails, so they are some that hardly any program
-  # has (8080 is the one that everybody has).
+  # Reachable only from this machine. Docker fails if a host port is taken, so the defaults are uncommon ports
+  # rather than 8080.
   web:
     <<: *web
     container_name: web
@@ -106,7 +107,7 @@ services:
     command: ["web", "--bind", "0.0.0.0", "--host", "web", "--published", "${HTTP_PORTS:-12341-12343}"]
     ports: ["127.0.0.1:${HTTP_PORTS:-12341-12343}:8080-8082"]
 
-  # The same once more, for the ports that only five nodes have.
+  # A second web server, for the ports of nodes 4 and 5.
   web_five:
     <<: *web
     profiles: ["five"]

@@ -1,13 +1,13 @@
-# The lab's client and Python: `client exam` for files that must not run on your own machine. client/docs/exam.md has
-# the commands. docker-compose.yml builds the image raft-lab.
+# The client plus Python, for running `client exam` on untrusted files in a container. See client/docs/exam.md for
+# the commands. Requires the raft-lab image, which docker-compose.yml builds.
 FROM python:3.13-slim
-# This image has no compiled modules (.pyc). These imports compile them once, so that not every node must do it.
+# The base image has no .pyc files. Import these modules once here, so that nodes need not compile them at startup.
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin exam \
  && python3 -c "import argparse, asyncio, concurrent.futures, logging, multiprocessing.util, sched, xmlrpc.client, xmlrpc.server"
 COPY --from=raft-lab /usr/local/bin/client /usr/local/bin/
 ENV RAFT_LAB_IMAGE=1
 USER exam
-# The files to judge are mounted here.
+# Mount the files to be graded here.
 WORKDIR /files
 ENTRYPOINT ["client", "exam"]
 CMD ["."]

@@ -1,4 +1,4 @@
-//! The commands that a user types while the cluster runs.
+//! Reads the interactive commands of `client cluster`, such as `stop 2`, from standard input.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Read};

@@ -1,4 +1,4 @@
-//! Tells the user why a request waits, or has failed.
+//! Formats the messages that explain why a request is still pending or has failed.
 
 use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};

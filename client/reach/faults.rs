@@ -1,4 +1,4 @@
-//! Faults: reads which nodes the user has named, and sends faults to nodes.
+//! Parses node lists and partitions from the command line, and sends faults to nodes.
 
 use std::collections::BTreeSet;
 use std::thread::JoinHandle;

@@ -1,4 +1,4 @@
-//! The log lines of several nodes as they print them, with a thread and a connection for each node.
+//! Streams live log output from several nodes, using one thread and one connection per node.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};

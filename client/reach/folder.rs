@@ -1,8 +1,8 @@
-//! Creates temporary folders that are deleted when the program ends, also after Ctrl-C or `kill -9`.
+//! Creates temporary directories that are deleted when the program exits, even after Ctrl-C or `kill -9`.
 //!
-//! The standard library cannot catch signals. So each folder has a keeper: another process of this program, in its own
-//! process group, which Ctrl-C does not reach. It creates the folder, waits until its standard input closes, and
-//! deletes the folder. It takes no path, so it cannot delete anything else.
+//! The standard library cannot catch signals, so each directory is owned by a cleanup process: a child running this
+//! program in its own process group, where Ctrl-C does not reach it. The child creates the directory, waits for its
+//! standard input to close, and deletes the directory. It accepts no path, so it cannot delete anything else.
 
 use std::env;
 use std::fs;

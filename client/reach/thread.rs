@@ -1,4 +1,4 @@
-//! Starts threads.
+//! Spawns named threads, returning an error instead of panicking on failure.
 
 use std::io;
 use std::thread::{Builder, JoinHandle};

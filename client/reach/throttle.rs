@@ -1,4 +1,4 @@
-//! Limits the lines that are shown to a person. Under load, the nodes log more than a terminal or a browser can show.
+//! Rate-limits displayed log lines. Under load, the nodes log more than a terminal or browser can show.
 //!
 //! Only lines about entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always shown.
 

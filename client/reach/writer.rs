@@ -1,4 +1,4 @@
-//! Makes changes exactly once, and explains to the user what has failed. [`Changes`] decides what to send.
+//! Performs exactly-once writes and formats their errors. [`Changes`] decides which requests to send.
 
 use std::fmt;
 

@@ -1,6 +1,5 @@
-//! What is different for the user of a container that runs one of our images: it sees only mounted files, and the
-//! commands to type are those of Docker. In any other container, such as a dev container, a person works as on a
-//! machine.
+//! Adapts hints and error messages to running inside one of our Docker images, where only mounted files are visible and
+//! suggested commands must use Docker. Any other container, such as a dev container, is treated as a regular host.
 
 use std::env;
 use std::io::{self, ErrorKind};

@@ -1,9 +1,8 @@
-//! A file that a flag names, for the command to write: `--csv grades.csv`.
+//! Writes output files that are specified by a flag, such as `--csv grades.csv`.
 //!
-//! The shell may put the name of another file after the flag, as in `--csv node_*.py`. So an existing file is replaced
-//! only if it is empty, or begins like an output of this command. This is checked before the command does its work. The
-//! old file stays until the new text is complete. It is locked meanwhile, since two runs at the same time would lose
-//! rows.
+//! A glob like `--csv node_*.py` can make the flag point at an unrelated file. An existing file is therefore replaced
+//! only if it is empty or begins like this command's output, which is checked before the command runs. The old contents
+//! are kept until the new ones are complete. The file is locked in the meantime, since concurrent runs would lose rows.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};

@@ -1,4 +1,4 @@
-//! The pages of `client --help`, `client help all` and `client COMMAND --help`.
+//! Formats the output of `client --help`, `client help all` and `client COMMAND --help`.
 
 use raft_lab::program::DATA_FORMAT;
 

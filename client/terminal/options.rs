@@ -1,7 +1,6 @@
-//! The command line: options for all commands, a command, its own options and words.
+//! Parses the command line into global options, a command, and the command's flags and positional arguments.
 //!
-//! To add an option, write its row into the command's `flags` and its line into the help, and read it there with
-//! [`Arguments`].
+//! To add an option, add it to the command's `flags` and help text, and read it from [`Arguments`].
 
 use std::collections::BTreeMap;
 use std::env::{self, VarError};

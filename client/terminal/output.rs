@@ -1,4 +1,4 @@
-//! Standard output and the ways in which a command ends.
+//! Writes to standard output and standard error, and maps command failures to exit codes.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};

@@ -1,4 +1,4 @@
-//! A colour for each node, so that a reader can separate interleaved lines at a glance.
+//! Assigns each node a colour, to make interleaved log lines easier to tell apart.
 
 use std::env;
 use std::io::{self, IsTerminal};

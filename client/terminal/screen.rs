@@ -1,4 +1,4 @@
-//! What the terminal of standard output allows at this moment.
+//! Detects the terminal's current width and whether its rows can be redrawn.
 
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Commands that the user can type into a shell.
+//! Quotes suggested commands so that the user can paste them into a shell.
 
 use std::env;
 

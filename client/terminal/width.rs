@@ -1,4 +1,4 @@
-//! The width of the terminal, and of texts.
+//! Measures the width of the terminal and of text, and wraps text to fit.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};

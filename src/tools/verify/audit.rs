@@ -1,9 +1,9 @@
-//! Compares all lines of a cluster's nodes, and finds those that contradict each other.
+//! Finds contradictions in the log output of one cluster.
 //!
-//! Each process is followed alone: its term, where its log ends, what it has committed, who voted for it. What lines of
-//! different processes say of the same term, entry or disk stands in tables that are filled in any order (`Terms`,
-//! `CrossChecks`). Neither a time nor free text proves anything here. After a contradiction, and where lines are
-//! missing, the audit knows only the term of that process, until its next lines show more.
+//! The audit tracks each process separately: its term, last entry, commit index and received votes. Statements about a
+//! term, entry or disk go into shared tables (`Terms`, `CrossChecks`), so lines of different processes may arrive in
+//! any order. Timestamps and free text are never used as evidence. After a violation or a gap in the lines, the audit
+//! discards most of its state for that process and rebuilds it from the following lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,44 +15,41 @@ use super::terms::{Terms, against};
 use crate::event::{Event, Fact, PeerState, Reason, Source, Span};
 use crate::types::{DiskId, EntryId, Index, NodeId, Role, majority};
 
-/// What the lines of a process have shown so far. `None`: they do not show it.
+/// The state of a process, reconstructed from its lines so far. `None` means unknown.
 #[derive(Debug)]
 struct KnownProcess {
     disk: Disk,
-    /// Its START line.
     start: Option<KnownLine>,
     last: KnownLine,
-    /// Lines are missing after the last one.
+    /// Whether lines are missing after `last_line`.
     in_hole: bool,
-    /// No line is missing since its disk came to this term: what the lines do not show did not happen.
+    /// Whether no line is missing since this disk entered the current term. If so, unlogged events did not happen.
     is_whole: bool,
-    /// Where its log ends.
     end: Option<EntryId>,
-    /// Where its snapshot ends.
     base: Option<Index>,
-    /// The last index that it has committed.
     committed: Option<Index>,
-    /// The highest index that it has ever shown as committed, and that line.
+    /// The highest commit index that the process has logged, and the line that shows it.
     kept: Option<(Index, KnownLine)>,
-    /// The peers that it has a connection to.
     connected: Connected,
-    /// The disk of each peer, when it last connected to it.
+    /// Each peer's disk, as of the latest connection to that peer.
     met: BTreeMap<NodeId, DiskId>,
-    /// Who voted for it in this term.
+    /// The nodes that voted for this process in the current term.
     votes: BTreeSet<NodeId>,
     leading: Option<Leading>,
 }
 
+/// Checks the log lines of one cluster for violations, one line at a time.
 #[derive(Debug, Default)]
 pub struct Audit {
     size: Option<u64>,
     terms: Terms,
     cross_checks: CrossChecks,
     processes: BTreeMap<NodeId, KnownProcess>,
-    /// The earlier processes of each disk.
+    /// The processes that have exited, by disk.
     ended: BTreeMap<Disk, Vec<KnownProcess>>,
-    /// How many disks have no name.
+    /// The number of [`DiskKey::Unnamed`] keys assigned so far.
     unnamed: u64,
+    /// How many times each property was checked.
     judged: BTreeMap<Property, u64>,
 }
 
@@ -75,13 +72,13 @@ impl KnownProcess {
         }
     }
 
-    /// Forgets all but its disk, its START line, its term and what it has committed.
+    /// Discards everything except the disk, the START line, the term and `max_commit`.
     fn forget(&mut self) {
         let (start, kept) = (self.start.take(), self.kept.take());
         *self = KnownProcess { start, kept, ..KnownProcess::new(self.disk, &self.last) };
     }
 
-    /// The disk of a peer whose vote or copy its line counts, if that is known.
+    /// Returns the peer's disk, if known, for attributing a vote or replica that this process counts.
     fn disk_of(&self, peer: NodeId) -> Option<Meant> {
         match self.start.as_ref().map(|line| &line.fact) {
             Some(Fact::Start { disk: None, .. }) => Some(Meant::Only),
@@ -97,6 +94,7 @@ impl KnownProcess {
     }
 }
 
+/// Creates a violation that `line` shows by itself.
 fn alone(property: Property, line: &KnownLine, why: String) -> Violation {
     Violation { property, earlier: None, event: line.clone(), why }
 }
@@ -106,20 +104,20 @@ impl Audit {
         Audit::default()
     }
 
-    /// Tells the audit that lines of the node are missing before its next one.
+    /// Records that lines of `node` are missing before its next one.
     pub fn missed(&mut self, node: NodeId) {
         self.processes.get_mut(&node).into_iter().for_each(KnownProcess::forget);
     }
 
-    /// How often there was something to judge the property by.
+    /// Returns how many times `property` was checked.
     pub fn judged(&self, property: Property) -> u64 {
         self.judged.get(&property).copied().unwrap_or(0)
     }
 
-    /// Takes the next line; those of one process must come in their order. Returns the contradictions that it shows.
+    /// Checks the next line and returns the violations it reveals. Each process's lines must be passed in order.
     pub fn observe(&mut self, line: &KnownLine) -> Vec<Violation> {
         if line.term == 0 && matches!(line.fact, Fact::Error { .. }) {
-            // A node that could not read its disk does not know its term, and ends.
+            // A node that cannot read its disk exits without knowing its term.
             return Vec::new();
         }
         self.count(line);
@@ -140,8 +138,7 @@ impl Audit {
         wrong
     }
 
-    /// The contradictions that one line alone cannot show: they depend on what other processes have printed, or have
-    /// not.
+    /// Returns the violations that can only be detected once the lines of all processes have been observed.
     pub fn finish(&self) -> Vec<Violation> {
         let mut of_disk: BTreeMap<Disk, Vec<&KnownProcess>> = BTreeMap::new();
         let running = self.processes.values().filter(|process| process.start.is_some());
@@ -157,14 +154,14 @@ impl Audit {
         lost.chain(self.cross_checks.finish(&self.terms, &only)).chain(self.terms.finish()).collect()
     }
 
-    /// Tells the audit that the next line of the node is of another process.
+    /// Records that the next line of `node` comes from a different process.
     pub fn end_process(&mut self, node: NodeId) {
         if let Some(process) = self.processes.remove(&node).filter(|process| process.start.is_some()) {
             self.ended.entry(process.disk).or_default().push(process);
         }
     }
 
-    /// Follows the process to the term and the role of its next line. A START line begins a new process.
+    /// Updates the process's term and role from `line`. A START line begins a new process.
     fn moves_on(&mut self, line: &KnownLine) -> Option<Violation> {
         if let Fact::Start { size, new_disk, snapshot, last, disk, .. } = line.fact {
             self.size = Some(size);
@@ -240,7 +237,7 @@ impl Audit {
         }
     }
 
-    /// Checks that a leader was elected by a majority (§5.2), then what it does as a leader.
+    /// Checks that a leader was elected by a majority (§5.2), then checks its actions as the leader.
     fn leads(&mut self, line: &KnownLine, process: &mut KnownProcess) -> Option<Violation> {
         if let Fact::Peer { peer, state, disk, .. } = line.fact {
             process.met.extend(disk.map(|disk| (peer, disk)));
@@ -278,7 +275,7 @@ impl Audit {
         *self.judged.entry(property).or_default() += 1;
     }
 
-    /// Checks the entries that the line shows against the node's own log, and against the logs of all nodes.
+    /// Checks the entries in `line` against the node's own log and the logs of all other nodes.
     fn entries(&mut self, line: &KnownLine, process: &mut KnownProcess) -> Vec<Violation> {
         let found = match &line.fact {
             Fact::Start { snapshot, last, sum, .. } => {
@@ -303,7 +300,7 @@ impl Audit {
                 [early, self.terms.sums_to(line, *last, *sum), self.terms.commits(line, *last)]
             }
             Fact::Installed { last, sum, .. } => {
-                // The entries after the snapshot stay only if the log has the snapshot's last entry (§7).
+                // Entries after the snapshot are kept only if the log contains the snapshot's last entry (§7).
                 process.end = process.end.and_then(|end| match end.index > last.index {
                     true => self.terms.holds(end, *last).map(|stays| if stays { end } else { *last }),
                     false => Some(*last),
@@ -389,8 +386,8 @@ fn commits(line: &KnownLine, process: &mut KnownProcess, span: &Span) -> Option<
     Some(Violation { property, earlier, event: line.clone(), why })
 }
 
-/// Finds what a disk lost between two processes. Times do not say which of the two was first, so something is lost only
-/// if both orders contradict.
+/// Checks that no persistent state was lost between two processes on the same disk. Timestamps cannot prove which ran
+/// first, so a violation is reported only if both orders are impossible.
 fn lost(one: &KnownProcess, other: &KnownProcess) -> Option<Violation> {
     let contradicts = |before: &KnownProcess, after: &KnownProcess| {
         let start = after.start.as_ref()?;
@@ -405,7 +402,7 @@ fn lost(one: &KnownProcess, other: &KnownProcess) -> Option<Violation> {
         if let Some((kept, line)) = before.kept.as_ref().filter(|(kept, _)| *kept > last.index) {
             return at(line, format!("its log ends at {last}, but it had committed entry {kept}"));
         }
-        // Only the leader of a later term could have had it removed.
+        // Only the leader of a later term could have truncated this entry.
         let end = before.end.filter(|end| end.term == start.term && end.index > last.index)?;
         at(&before.last, format!("its log ends at {last}, but {end} of the current term was on its disk"))
     };

@@ -1,6 +1,8 @@
-//! Checks what one node logs about another one against that node's own lines: that it gave its vote (§5.2), or that it
-//! has an entry (§5.3). If its lines do not show a vote, there was none; but only if no line is missing between the
-//! beginning of the term and a later term.
+//! Checks a node's claims about a peer against the peer's own lines: that the peer voted for it (§5.2), or stored an
+//! entry (§5.3).
+//!
+//! An unlogged vote counts as never cast only if the peer's lines are complete from the start of that term until a
+//! later term.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,46 +11,47 @@ use super::property::{KnownLine, Property, Violation};
 use super::terms::{Terms, against};
 use crate::types::{DiskId, EntryId, NodeId, Term};
 
-/// The disk that a process writes to. Votes and entries are on the disk, so they outlive the process.
+/// Identifies the disk of a process. Votes and entries are persistent, so they are tracked per disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Disk {
     Named(DiskId),
-    /// The lines of the process do not name its disk, so the audit gives it a number.
+    /// A number assigned by the audit, for a process whose lines contain no disk ID.
     Unnamed(u64),
 }
 
-/// A vote, or the candidacy that asks for it.
+/// A vote. A candidate's vote for itself also represents its candidacy.
 #[derive(Debug)]
 struct Vote {
     candidate: NodeId,
-    /// The candidate's disk, as the voter's PEER line names it. `None`: no line does.
+    /// The candidate's disk according to the voter's PEER line, if known.
     met: Option<DiskId>,
-    /// Where the log of the voter ended, if its lines show that.
+    /// The voter's last entry, if known.
     end: Option<EntryId>,
     line: KnownLine,
 }
 
-/// The step of a process from one term to a later one.
+/// A process's transition to a later term.
 #[derive(Debug)]
 pub struct Passage {
-    /// No line is missing since the term began there.
+    /// Whether no line of the old term is missing.
     pub is_whole: bool,
     pub to: Term,
-    /// Where its log ended when it left the term.
+    /// The last entry at the end of the old term.
     pub end: Option<EntryId>,
+    /// The last line of the old term.
     pub line: KnownLine,
 }
 
-/// Which disk of another node a line means.
+/// The peer's disk that a claim refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Meant {
-    /// The PEER line of the connection names it.
+    /// The disk ID from the connection's PEER line.
     Named(DiskId),
-    /// Released versions did not name the disk. It is known only if the other node never had a second one.
+    /// Older releases logged no disk ID. The disk can be inferred only if the peer never had a second one.
     Only,
 }
 
-/// A vote or an entry of another node that a node counts.
+/// A node's claim that a peer has voted for it or stored an entry.
 #[derive(Debug)]
 struct Counted {
     of: NodeId,
@@ -56,7 +59,7 @@ struct Counted {
     line: KnownLine,
 }
 
-/// The disk of each node that has had only one; `None`: it has had several.
+/// Maps each node to its only disk, or to `None` if it has had several.
 pub type OnlyDisks = BTreeMap<NodeId, Option<Disk>>;
 
 impl Counted {
@@ -74,13 +77,12 @@ pub struct CrossChecks {
     candidates: BTreeMap<(NodeId, Term), (Disk, Vote)>,
     passages: BTreeMap<(Disk, Term), Passage>,
     counted: Vec<Counted>,
-    /// The last entry that the leader of a term counts on a node with that disk.
+    /// The last entry that each term's leader counts as replicated on each peer and disk.
     copies: BTreeMap<(Term, NodeId, Meant), (EntryId, Counted)>,
 }
 
 impl CrossChecks {
-    /// The line shows a vote. `met` is the candidate's disk, as the voter's PEER line names it; `end` is where the log
-    /// of the voter ends.
+    /// Records a vote, and checks that it is the voter's only one in this term and that the candidate is up-to-date.
     pub fn votes(
         &mut self,
         line: &KnownLine,
@@ -91,7 +93,7 @@ impl CrossChecks {
     ) -> Option<Violation> {
         if candidate == line.node {
             let stands = Vote { candidate, met, end, line: line.clone() };
-            // With another disk it is another candidate, and no line says which of them the voter meant.
+            // Candidacies from two disks are ambiguous: no line shows which one a voter meant.
             let known = self.candidates.entry((candidate, line.term)).or_insert((disk, stands));
             known.1.end = known.1.end.filter(|_| known.0 == disk);
         }
@@ -105,11 +107,11 @@ impl CrossChecks {
         self.older_candidate(known, line.term).filter(|_| Arc::ptr_eq(&known.line, line))
     }
 
-    /// A vote for a candidate whose log is less up-to-date than the voter's (§5.4.1).
+    /// Checks that the candidate's log is at least as up-to-date as the voter's (§5.4.1).
     fn older_candidate(&self, vote: &Vote, term: Term) -> Option<Violation> {
         let (disk, candidate) = self.candidates.get(&(vote.candidate, term))?;
-        // A node can stand for election twice in a term: it is killed before it prints a line about that, and comes
-        // back with an empty disk. So the vote counts here only if the voter met this disk.
+        // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
+        // an empty disk. Only check the vote if the voter was connected to this disk.
         if matches!(disk, Disk::Named(disk) if vote.met != Some(*disk)) {
             return None;
         }
@@ -134,13 +136,13 @@ impl CrossChecks {
         self.passages.insert((disk, passage.line.term), passage);
     }
 
-    /// How the disk left that term, or the one before if it never was in that term.
+    /// Returns the term change in which `disk` left or skipped `term`.
     fn passage(&self, disk: Disk, term: Term) -> Option<&Passage> {
         let (_, passage) = self.passages.range((disk, 0)..=(disk, term)).next_back()?;
         (passage.to > term).then_some(passage)
     }
 
-    /// The contradictions that show once all lines are there.
+    /// Returns the violations that can only be detected once all lines have been observed.
     pub fn finish(&self, terms: &Terms, only: &OnlyDisks) -> Vec<Violation> {
         let late = self.votes.iter().filter_map(|((_, term), vote)| self.older_candidate(vote, *term));
         let votes = self.counted.iter().filter_map(|counted| self.false_vote(counted.disk(only)?, counted));

@@ -1,4 +1,5 @@
-//! What a leader does by its own lines: it sends heartbeats (§5.2), and commits what a majority has (§5.3, §5.4.2).
+//! Checks a leader's own lines: it must send heartbeats (§5.2), and commit only entries that a majority has stored
+//! (§5.3, §5.4.2).
 
 use std::collections::BTreeMap;
 
@@ -7,19 +8,19 @@ use super::terms::against;
 use crate::event::{Fact, Span};
 use crate::types::{DiskId, Index, NodeId, majority};
 
-/// The peers that a node has a connection to, and the disk that its PEER line names, if it names one.
+/// A node's connected peers, each with the disk ID from its PEER line, if any.
 pub type Connected = BTreeMap<NodeId, Option<DiskId>>;
 
-/// What a leader has logged since its election.
+/// The state of a leader, reconstructed from its lines since the election.
 #[derive(Debug)]
 pub struct Leading {
-    /// The last index that each follower has copied, as REPLICATED lines show it.
+    /// Each follower's match index, according to the REPLICATED lines.
     copies: BTreeMap<NodeId, Index>,
-    /// The first entry of its own term.
+    /// The index of the leader's first entry in its own term.
     opened: Option<Index>,
-    /// It was elected with connections, and has sent no heartbeat yet.
+    /// Whether the leader had connected peers when elected and has not sent a heartbeat yet.
     owes_heartbeat: bool,
-    /// The last line that shows a copy, or the election.
+    /// The line to cite in a violation: the latest REPLICATED line, or else the election.
     counted: KnownLine,
 }
 
@@ -29,7 +30,7 @@ impl Leading {
         Leading { copies: BTreeMap::new(), opened: None, owes_heartbeat, counted }
     }
 
-    /// The next line of this leader, in a cluster of `size`. Its snapshot ends at `base`.
+    /// Checks the leader's next line, in a cluster of `size` nodes.
     pub fn observe(
         &mut self,
         line: &KnownLine,
@@ -39,7 +40,7 @@ impl Leading {
     ) -> Option<Violation> {
         let wrong = |property, why| Some(against(&self.counted, property, line, why));
         match &line.fact {
-            // Its last connection is lost: it has nobody to send a heartbeat to.
+            // The last connection was lost, so no heartbeat can be sent.
             Fact::Peer { .. } if connected.is_empty() => self.owes_heartbeat = false,
             Fact::HeartbeatSent { to } => {
                 self.owes_heartbeat = false;
@@ -71,7 +72,7 @@ impl Leading {
     }
 
     fn commits(&self, line: &KnownLine, Span { last, .. }: &Span, size: u64) -> Option<Violation> {
-        // An entry of an earlier term is committed only with an entry of the leader's own term (§5.4.2).
+        // An entry from an earlier term can only be committed along with one from the leader's term (§5.4.2).
         let needed =
             if last.term < line.term { self.opened.map(|opened| opened.max(last.index)) } else { Some(last.index) };
         let has = |copy: &&Index| needed.is_some_and(|needed| **copy >= needed);

@@ -1,9 +1,10 @@
-//! `client verify`: did the protocol hold in a run? Only the log lines of the nodes decide.
+//! Implements `client verify`, which checks Raft's properties against the nodes' log output alone.
 //!
-//! [`logs`] reads the lines back, puts them in order by their marks, and judges each run. [`audit`] follows each
-//! process and holds its lines against those of all others; `terms` and `cross_checks` are the tables for that.
-//! [`property`] names what is judged. If an honest log is accused, add it to `tests/simulation/honest_logs.rs` before
-//! you change a rule.
+//! [`logs`] parses the lines, orders them by their marks, and returns a verdict for each run. [`audit`] tracks the
+//! state of each process and compares its lines with those of the others, using the tables in `terms` and
+//! `cross_checks`. [`property`] lists the checked properties.
+//!
+//! If a correct log is reported as a violation, add it to `tests/simulation/honest_logs.rs` before changing a rule.
 
 pub mod audit;
 mod cross_checks;

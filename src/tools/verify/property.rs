@@ -1,4 +1,4 @@
-//! What is judged, and what a judgement can find: a contradiction.
+//! The properties that are checked, and their violations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,45 +6,46 @@ use std::sync::Arc;
 use crate::event::Event;
 use crate::text::names;
 
-/// A line of a log, as the tables remember it.
+/// A parsed log line, shared between the audit's tables.
 pub(super) type KnownLine = Arc<Event>;
 
 names! {
-    /// What is judged, in the words of the lab.
+    /// A property that the log output is checked for. Its text uses the lab's wording.
     Property:
-    /// A node votes for at most one candidate in a term, restarts or not (§5.2).
+    /// A node votes for at most one candidate per term, even across restarts (§5.2).
     OneVote "one vote per node and term (§5.2)",
-    /// A vote goes only to a candidate whose log is at least as up-to-date as the voter's (§5.4.1).
+    /// A node only votes for a candidate whose log is at least as up-to-date as its own (§5.4.1).
     UpToDateVote "votes only for logs that are up-to-date (§5.4.1)",
-    /// At most one leader in a term (§5.2).
+    /// There is at most one leader per term (§5.2).
     ElectionSafety "one leader a term (§5.2)",
     /// A leader was elected by a majority of the cluster (§5.2).
     ElectedByMajority "no leader without a majority of votes (§5.2)",
-    /// A node's term never goes back (§5.1).
+    /// A node's term never decreases (§5.1).
     TermsGrow "a node's term never goes back (§5.1)",
-    /// Two logs with an entry of the same index and term are equal through it (§5.3).
+    /// If two logs contain an entry with the same index and term, they are identical up to that entry (§5.3).
     LogMatching "equal entries come after equal logs (§5.3)",
     /// A leader never removes or replaces entries of its log, it only appends (§5.3).
     LeaderAppendOnly "a leader only appends to its log (§5.3)",
-    /// A leader commits what a majority has, and counts only up to an entry of its own term (§5.3, §5.4.2).
+    /// A leader commits only entries that a majority has, and counts replicas only for its own term (§5.3, §5.4.2).
     CommitByMajority "commit only after replication on a majority (§5.3, §5.4.2)",
-    /// A node's commit index never goes back between two starts (Figure 2).
+    /// A node's commit index never decreases, except on restart (Figure 2).
     CommitGrows "a node's commit index never goes back",
-    /// No two nodes apply different entries at an index, and each applies in order (§5.4.3).
+    /// No two nodes apply different entries at the same index, and each applies entries in order (§5.4.3).
     StateMachineSafety "committed entries are the same everywhere, for good (§5.4.3)",
-    /// What is committed in a term is in the logs of all leaders of later terms (§5.4).
+    /// An entry committed in a term is in the logs of all leaders of later terms (§5.4).
     LeaderCompleteness "a new leader has all committed entries (§5.4)",
-    /// A restart loses nothing that was on disk (§5.1, persistent state).
+    /// Persistent state survives a restart (§5.1).
     KeptOnDisk "a restart loses nothing committed (§5.1)",
     /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
     Heartbeats "a new leader sends a heartbeat to all connected nodes (§5.2)",
-    /// A line agrees with itself: a role prints only the lines of that role (Figure 2).
+    /// A line is self-consistent: its event is possible in the role that it shows (Figure 2).
     LineAgrees "no line contradicts itself",
 }
 
 impl Property {
-    /// Its name in stories, the paper's own where it has one (Figure 3). Stories are kept for years, so these stay.
+    /// Returns the name used in stories, from Figure 3 where possible. Saved stories rely on these names never
+    /// changing.
     pub fn short(self) -> &'static str {
         match self {
             Property::OneVote => "one-vote",
@@ -64,7 +65,7 @@ impl Property {
         }
     }
 
-    /// The lines or events that it is judged by, in words: the report counts them.
+    /// Returns a plural noun for the events that this property is checked on, for the counts in the report.
     pub fn judged_by(self) -> &'static str {
         match self {
             Property::OneVote | Property::UpToDateVote => "votes",
@@ -80,7 +81,7 @@ impl Property {
     }
 }
 
-/// A contradiction: `event`, and the `earlier` one that it contradicts if there is one.
+/// A violation of a property: the offending `event`, the `earlier` event it contradicts (if any), and the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub property: Property,

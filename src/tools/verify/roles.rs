@@ -1,9 +1,9 @@
-//! What each role does, and what no other one does (Figure 2).
+//! Checks that each event is possible in the node's role (Figure 2).
 
 use crate::event::{Event, Fact, Reason, Source};
 use crate::types::{NodeId, Role};
 
-/// Why no node of this role prints such a line; `None`: it may.
+/// Returns an error message if a node in the event's role cannot log this event.
 pub fn is_foreign(event: &Event) -> Option<String> {
     use Role::{Candidate, Follower, Leader, PreCandidate};
     let roles: &[Role] = match &event.fact {
@@ -23,7 +23,7 @@ pub fn is_foreign(event: &Event) -> Option<String> {
     (!roles.contains(&event.role)).then(|| format!("a {} cannot log this {} line", event.role, event.fact.topic()))
 }
 
-/// The node that the line names as the leader of its term.
+/// Returns the node that `fact` identifies as the leader of its term, if any.
 pub fn named_leader(fact: &Fact) -> Option<NodeId> {
     match fact {
         Fact::HeartbeatReceived { from } | Fact::Installed { from, .. } => Some(*from),

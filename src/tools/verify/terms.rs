@@ -1,6 +1,8 @@
-//! What the lines of all nodes say of each term. One table for a cluster is enough, since logs are alike (§5.3): the
-//! entries of a term stand in a row, and begin in every log at the same index, after the same entry. So the last id of
-//! a log says what is in it, and what is committed of a term is a range.
+//! Collects what the lines of all nodes reveal about each term, and checks it for consistency.
+//!
+//! Log Matching (§5.3) allows one table for the whole cluster: a term's entries are contiguous, and start at the same
+//! index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a term's
+//! committed entries form a range.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use crate::event::{EntryText, Event, Fact, Span};
 use crate::types::sum::{Content, chain};
 use crate::types::{EntryId, Index, NodeId, Term};
 
-/// Where the entries of a term begin in every log, and after which entry.
+/// The index of a term's first entry and the entry before it, which are the same in every log.
 #[derive(Debug)]
 struct Beginning {
     first: Index,
@@ -18,41 +20,41 @@ struct Beginning {
     line: KnownLine,
 }
 
-/// The first and the last entry of a term that a line shows as committed.
+/// The first and last entries of a term that were logged as committed.
 #[derive(Debug)]
 struct CommittedOfTerm {
     first: (Index, KnownLine),
     last: (Index, KnownLine),
 }
 
-/// Each table is filled in any order: whichever of two lines comes second contradicts the first.
+/// Per-term tables. Lines may arrive in any order: a contradiction is reported on whichever line arrives second.
 #[derive(Debug, Default)]
 pub struct Terms {
     leaders: BTreeMap<Term, (NodeId, KnownLine)>,
     beginnings: BTreeMap<Term, Beginning>,
     committed: BTreeMap<Term, CommittedOfTerm>,
-    /// The highest entry that a node at this term has shown as committed, if no node at an earlier term has shown as
-    /// much.
+    /// The highest entry logged as committed by a node in each term. Only terms that exceed all earlier ones are kept.
     known_in: BTreeMap<Term, (EntryId, KnownLine)>,
-    /// The first line that shows the text of an entry, or the checksum of the log through it.
+    /// The first line that shows each entry's text.
     texts: HashMap<EntryId, KnownLine>,
+    /// The checksum of the log up to each entry, and the first line that shows it.
     sums: HashMap<EntryId, (u32, KnownLine)>,
 }
 
 impl Terms {
-    /// The line shows `leader` as the leader of its term.
+    /// Records `leader` as the leader of the line's term, and checks that the term has no other leader.
     pub fn leads(&mut self, line: &KnownLine, leader: NodeId) -> Option<Violation> {
         let (known, earlier) = self.leaders.entry(line.term).or_insert_with(|| (leader, line.clone()));
         let why = format!("{known} leads t{}, and so does {leader}", line.term);
         (*known != leader).then(|| against(earlier, Property::ElectionSafety, line, why))
     }
 
-    /// The first line that shows the node as the leader of the term, if it is.
+    /// Returns the first line that shows `node` as the leader of `term`, if any.
     pub fn leader(&self, term: Term, node: NodeId) -> Option<&KnownLine> {
         self.leaders.get(&term).filter(|(leader, _)| *leader == node).map(|(_, line)| line)
     }
 
-    /// In some log `first` is the first entry of its term, and comes right after the entry `after`.
+    /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that all logs agree.
     pub fn begins(&mut self, line: &KnownLine, first: EntryId, after: EntryId) -> Option<Violation> {
         let new = || Beginning { first: first.index, after, line: line.clone() };
         let known = self.beginnings.entry(first.term).or_insert_with(new);
@@ -67,7 +69,7 @@ impl Terms {
         self.lacks_committed(first.term).filter(|_| Arc::ptr_eq(&self.beginnings[&first.term].line, line))
     }
 
-    /// The id at `index` in the log that ends with `end`, if the lines so far show it.
+    /// Returns the ID of the entry at `index` in the log ending with `end`, if known.
     pub fn id_at(&self, end: EntryId, index: Index) -> Option<EntryId> {
         let mut id = end;
         while index < id.index {
@@ -80,17 +82,17 @@ impl Terms {
         (id.index == index).then_some(id)
     }
 
-    /// Is `id` in the log that ends with `end`? `None` if no line shows it.
+    /// Returns whether the log ending with `end` contains `id`, or `None` if unknown.
     pub fn holds(&self, end: EntryId, id: EntryId) -> Option<bool> {
         if end.index < id.index { Some(false) } else { self.id_at(end, id.index).map(|held| held == id) }
     }
 
-    /// The line shows that the entry is committed.
+    /// Records that entry `id` is committed, and checks it against the committed entries of other terms.
     pub fn commits(&mut self, line: &KnownLine, id: EntryId) -> Option<Violation> {
         let higher = self.known_in.range(..=line.term).next_back().is_none_or(|(_, (known, _))| known.index < id.index);
         if higher {
             self.known_in.insert(line.term, (id, line.clone()));
-            // Drops the rows for later terms whose entry is not higher: they say nothing more.
+            // Remove the rows of later terms that this entry makes redundant.
             while let Some((term, (known, _))) = self.known_in.range(line.term + 1..).next()
                 && known.index <= id.index
             {
@@ -106,8 +108,8 @@ impl Terms {
         if id.index > known.last.0 {
             known.last = here();
         }
-        // Terms never fall along a log: committed entries of earlier terms come before this one, those of later terms
-        // after it.
+        // Terms never decrease along a log, so committed entries of earlier terms must precede this one, and those of
+        // later terms must follow it.
         let before = self.committed.range(..id.term).next_back().map(|(term, known)| (*term, &known.last));
         let after = self.committed.range(id.term + 1..).next().map(|(term, known)| (*term, &known.first));
         let before = before.filter(|(_, (index, _))| *index >= id.index);
@@ -117,8 +119,8 @@ impl Terms {
         Some(against(earlier, Property::StateMachineSafety, line, why))
     }
 
-    /// A contradiction if the leader won this term with a log that lacks an entry committed in an earlier term (§5.4).
-    /// That log ended right before the first entry of the term.
+    /// Checks that the leader of `term` had all entries committed in earlier terms (§5.4). At its election, its log
+    /// ended just before the term's first entry.
     fn lacks_committed(&self, term: Term) -> Option<Violation> {
         let won = self.beginnings.get(&term)?;
         let (_, (id, committed)) = self.known_in.range(..term).next_back()?;
@@ -128,7 +130,7 @@ impl Terms {
         lacks.then(|| against(committed, Property::LeaderCompleteness, &won.line, why))
     }
 
-    /// Each line that shows an entry shows the same text and the same checksum.
+    /// Records the texts and checksum of `span`, and checks that they match earlier lines about the same entries.
     pub fn shows(&mut self, line: &KnownLine, span: &Span, property: Property) -> Option<Violation> {
         for id in [span.first, span.last] {
             let known = self.texts.entry(id).or_insert_with(|| line.clone());
@@ -144,8 +146,8 @@ impl Terms {
         sum.and_then(|sum| self.sums_to(line, span.last, sum))
     }
 
-    /// The checksum of the log through an entry that the line shows in full, if the checksum before that entry is
-    /// known.
+    /// Computes the checksum of the log up to the span's last entry. Returns `None` unless the line shows that entry in
+    /// full and the preceding checksum is known.
     fn sum_with(&self, Span { first, last, closing, .. }: &Span) -> Option<u32> {
         let before = match first.index {
             1 => 0,
@@ -154,7 +156,7 @@ impl Terms {
         match closing {
             EntryText::Noop => Some(chain(before, *last, Content::Noop)),
             EntryText::Text(text) => Some(chain(before, *last, Content::Text(text))),
-            // The first released version may have computed the checksum over other characters.
+            // The first release may have computed the checksum over different characters.
             EntryText::Words(words) if words.contains("\\u{") => None,
             EntryText::Words(words) => Some(chain(before, *last, Content::Words(words))),
             EntryText::Long { .. } | EntryText::LongWrite { .. } => None,
@@ -170,8 +172,7 @@ impl Terms {
         (*known != sum).then(|| against(earlier, Property::LogMatching, line, why))
     }
 
-    /// The contradictions that show once all lines are there: the line of a commit may come after that of a later
-    /// election.
+    /// Rechecks Leader Completeness after the last line, since a commit may be observed after a later election.
     pub fn finish(&self) -> impl Iterator<Item = Violation> {
         self.beginnings.keys().filter_map(|term| self.lacks_committed(*term))
     }
@@ -185,6 +186,7 @@ fn text(line: &Event, id: EntryId) -> Option<&EntryText> {
     }
 }
 
+/// Creates a violation in which `line` contradicts `earlier`.
 pub fn against(earlier: &KnownLine, property: Property, line: &KnownLine, why: String) -> Violation {
     Violation { property, earlier: Some(earlier.clone()), event: line.clone(), why }
 }

@@ -1,17 +1,17 @@
-//! What a file is, by its first bytes: text in UTF-8 or UTF-16, or no log at all.
+//! Detects from a file's first bytes whether it is UTF-8, UTF-16 or a binary format.
 
 use crate::text::utf16::ByteOrder;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Utf8,
-    /// The `>` of Windows PowerShell writes this.
+    /// Written by `>` in Windows PowerShell.
     Utf16(ByteOrder),
-    /// No log, and what it is instead.
+    /// A binary format, with a description for the error message.
     Other(&'static str),
 }
 
-/// The first bytes of files that are no logs.
+/// The signatures of common formats that are not log output.
 const OTHERS: [(&[u8], &str); 11] = [
     (b"\x1f\x8b", "compressed by gzip: unpack it first (gunzip)"),
     (b"\x28\xb5\x2f\xfd", "compressed by zstd: unpack it first (unzstd)"),
@@ -31,7 +31,7 @@ pub fn kind(head: &[u8]) -> Kind {
         return Kind::Other(what);
     }
     match head {
-        // UTF-16 without a byte order mark: one byte of each plain letter is zero.
+        // UTF-16 without a byte order mark: each ASCII character has one zero byte.
         [first, 0, second, 0, ..] if *first > 0 && *second > 0 => Kind::Utf16(ByteOrder::Little),
         [0, first, 0, second, ..] if *first > 0 && *second > 0 => Kind::Utf16(ByteOrder::Big),
         _ => ByteOrder::of(head).map_or(Kind::Utf8, Kind::Utf16),

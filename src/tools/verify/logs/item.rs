@@ -1,35 +1,36 @@
-//! A line of a file as it was read, and holes: lines that are missing or damaged.
+//! Types for parsed lines, their positions in the input, and missing or damaged lines.
 
 use crate::event::Event;
 use crate::event::mark::{Life, Mark};
 use crate::types::NodeId;
 
-/// Where a line stands.
+/// The position of a log line in the input files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FilePlace {
-    /// Which of [`Logs::files`](super::Logs::files).
+    /// An index into [`Logs::files`](super::Logs::files).
     pub file: usize,
-    /// From 1 on.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// How many nodes' lines stand before it on the same line of the file: 0, unless the file has lost line ends.
+    /// The number of log lines before this one on the same line of the file: 0 unless newlines were lost.
     pub part: usize,
 }
 
-/// What a line may say. Several with the same place are ways to read one line: at most one of them has a right mark.
+/// One possible parse of a line. Of several parses with the same `place`, at most one has a valid mark.
 #[derive(Debug)]
 pub struct Reading {
     pub place: FilePlace,
     pub node: NodeId,
-    /// `None`: it cannot be read.
+    /// `None` if the text is not a valid event.
     pub event: Option<Event>,
     pub mark: Option<Marked>,
 }
 
+/// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Marked {
     pub life: Life,
     pub number: u64,
-    /// It is the first line of a process, and whole.
+    /// Whether this is the intact first line of a process.
     pub starts: bool,
 }
 
@@ -39,16 +40,16 @@ impl Marked {
     }
 }
 
-/// What is missing, or not as a node wrote it.
+/// A place in the log output where lines are missing or damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hole {
-    /// The lines with these numbers, before this place.
+    /// Lines `first` to `last` of a process are missing before `place`.
     Missing { node: NodeId, first: u64, last: u64, place: FilePlace },
-    /// A line that is not as the node wrote it, or cannot be read.
+    /// A line was altered or cannot be parsed.
     Changed { node: NodeId, place: FilePlace },
-    /// The first line that is there of a process without marks is not its start.
+    /// The output of a process without marks does not begin with its START line.
     StartsLate { node: NodeId, place: FilePlace },
-    /// A line that is cut off where the node was killed: nothing else can be missing.
+    /// A process's last line is truncated because the node was killed. No other line is missing.
     CutOff { node: NodeId, place: FilePlace },
 }
 

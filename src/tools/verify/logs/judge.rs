@@ -1,4 +1,4 @@
-//! The verdict on each property, with the lines that contradict each other.
+//! Checks complete logs and returns a verdict for each property.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,23 +12,24 @@ use crate::tools::verify::property::{Property, Violation};
 /// The verdict on one property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing contradicts it; how often there was something to judge it by.
+    /// No violation was found. Contains the number of checks.
     Holds(u64),
-    /// The logs show nothing that it could be judged by.
+    /// The logs contain no event that the property applies to.
     NotSeen,
-    /// A line contradicts it that may not be as a node wrote it.
+    /// Inconclusive: a violation was found, but it depends on a line without a valid mark.
     Unjudged(Broken),
+    /// The property is violated.
     Broken(Broken),
 }
 
-/// The first contradiction. Lines are given by their index in [`Logs::lines`].
+/// The first violation of a property. Lines are indexes into [`Logs::lines`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
     pub why: String,
     pub line: usize,
-    /// The line that it contradicts, if one line alone does not show it.
+    /// The line that `line` contradicts, or `None` if `line` is a violation by itself.
     pub earlier: Option<usize>,
-    /// How many contradictions follow.
+    /// The number of further violations.
     pub more: usize,
 }
 
@@ -39,12 +40,12 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Nothing is contradicted.
+    /// Returns whether no property is [`Verdict::Broken`].
     pub fn holds(&self) -> bool {
         !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_)))
     }
 
-    /// The properties that only doubtful lines contradict, each with the first contradiction.
+    /// Returns the properties that are [`Verdict::Unjudged`], each with its first violation.
     pub fn unjudged(&self) -> impl Iterator<Item = (Property, &Broken)> {
         self.verdicts.iter().filter_map(|(property, verdict)| match verdict {
             Verdict::Unjudged(broken) => Some((*property, broken)),
@@ -53,14 +54,14 @@ impl Judgement {
     }
 }
 
-/// The first violation of each property, how many there are of it, and how often it was judged.
+/// Audit results per property: the first violation with the number of further ones, and the number of checks.
 #[derive(Default)]
 struct Found {
     violations: BTreeMap<Property, (Violation, usize)>,
     judged: BTreeMap<Property, u64>,
 }
 
-/// Judges the lines with a right mark. A contradiction that needs other lines breaks no property: it is
+/// Checks all properties. Only lines with a valid mark can prove a violation; one that depends on other lines is
 /// [`Verdict::Unjudged`].
 pub fn judge(logs: &Logs) -> Judgement {
     let all_sure = logs.lines.iter().all(|line| line.is_sure);
@@ -87,7 +88,7 @@ pub fn judge(logs: &Logs) -> Judgement {
     Judgement { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
 }
 
-/// Audits each cluster alone: only lines of one cluster can contradict each other.
+/// Audits each cluster separately, since only lines from the same cluster can contradict each other.
 fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Found {
     let mut audits: BTreeMap<usize, Audit> = BTreeMap::new();
     let mut found = Found::default();

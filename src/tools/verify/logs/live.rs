@@ -1,4 +1,4 @@
-//! The verdict on a run that goes on: each line is judged once, when it comes.
+//! Checks a running cluster incrementally, processing each line once as it arrives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,35 +13,34 @@ use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 use crate::types::NodeId;
 
-/// Judges lines that come as the nodes print them. It only ever says that all properties hold: if a line contradicts
-/// another one, or is not as expected, [`judge`](super::judge()) must look at the whole log.
+/// An incremental checker for live log output. It can only confirm that all properties hold. After a violation or an
+/// unexpected line, the caller must run [`judge`](super::judge()) on the complete output.
 #[derive(Debug, Default)]
 pub struct LiveJudge {
     audit: Audit,
-    /// How many lines `audit` has taken.
+    /// The number of lines that `audit` has observed.
     lines: usize,
-    /// In a long run, a new line is compared with at least this many earlier lines, and with fewer than twice as many.
+    /// In a long run, each new line is compared with between `window` and `2 * window` earlier lines.
     most: usize,
-    /// It replaces `audit` when that has taken `2 * most` lines, so the memory does not grow with the run.
+    /// Replaces `audit` after `2 * window` lines, which bounds memory use.
     next: Audit,
     clusters: Clusters,
-    /// The process that each node runs.
+    /// The current process of each node.
     running: BTreeMap<NodeId, Running>,
     ended: BTreeSet<(NodeId, Life)>,
-    /// The whole log must be judged.
     in_doubt: bool,
 }
 
 #[derive(Debug)]
 struct Running {
     life: Life,
-    /// Its number in [`Clusters`].
+    /// The process's index in [`Clusters`].
     process: usize,
-    /// The number of its last line.
+    /// The sequence number of the last line.
     last: u64,
-    /// How many of its lines have come.
+    /// The number of lines received.
     lines: usize,
-    /// Its START line has come, or [`FEW`] other lines: too many to be changed lines.
+    /// Whether the START line or [`MIN_LINES_WITHOUT_START`] lines have arrived, which rules out altered marks.
     is_sure: bool,
 }
 
@@ -50,12 +49,12 @@ impl LiveJudge {
         LiveJudge { most, ..LiveJudge::default() }
     }
 
-    /// How many lines the verdict is about.
+    /// Returns the number of lines that the verdict covers.
     pub fn lines(&self) -> usize {
         self.lines
     }
 
-    /// Takes the next line: its text with the mark, and what it says.
+    /// Checks the next line, given as its text (including the mark) and the parsed event.
     pub fn take(&mut self, text: &str, event: &Arc<Event>) {
         let mark = Mark::split(text).map(|(text, mark)| Marked::new(text, mark));
         self.in_doubt |= !mark.is_some_and(|mark| self.follows(mark, event));
@@ -73,7 +72,7 @@ impl LiveJudge {
         }
     }
 
-    /// Is it a later line of its node's process, or the first one of a new process?
+    /// Updates the node's current process. Returns `false` unless the line continues that process or begins a new one.
     fn follows(&mut self, mark: Marked, event: &Event) -> bool {
         let node = event.node;
         if let Some(Running { life, is_sure, .. }) = self.running.get(&node)
@@ -107,7 +106,7 @@ impl LiveJudge {
         true
     }
 
-    /// The verdict on the lines so far, if all properties hold. `None`: the whole log must be judged.
+    /// Returns the verdicts so far if all properties hold, or `None` if the complete output must be checked.
     pub fn judgement(&mut self) -> Option<Judgement> {
         let is_plain = !self.in_doubt && self.running.values().all(|running| running.is_sure);
         if !is_plain || !self.clusters.are_one() || !self.audit.finish().is_empty() {
@@ -145,13 +144,13 @@ mod tests {
         include_str!("../../../../client/wrong/two-votes.log"),
     ];
 
-    /// The lines with their events, in the order in which they came.
+    /// Parses `log` into lines and their events, in file order.
     fn read(log: &str) -> Vec<(String, Arc<Event>)> {
         let event = |line: &str| Some((strip(line).into_owned(), Arc::new(Event::read(Mark::strip(&strip(line)))?)));
         log.lines().filter_map(event).collect()
     }
 
-    /// Each node's lines come in their order, but those of one node later than they should.
+    /// Delays the lines of one random node, preserving each node's own order.
     fn late(lines: &[(String, Arc<Event>)], random: &mut Random) -> Vec<(String, Arc<Event>)> {
         let (node, by) = (NodeId(1 + random.below(3)), random.below(40) as usize);
         let mut numbered: Vec<_> = lines.iter().cloned().enumerate().collect();
@@ -159,7 +158,7 @@ mod tests {
         numbered.into_iter().map(|(_, line)| line).collect()
     }
 
-    /// Wherever a log is cut, at its beginning and at its end: a live verdict is the same as that of [`judge`].
+    /// For any contiguous slice of a log, a live verdict must equal that of [`judge`].
     #[test]
     fn it_says_what_the_judge_of_the_whole_log_says() {
         let (mut alone, mut honest) = (0, 0);
@@ -181,7 +180,7 @@ mod tests {
                 let whole = judge(&whole.finish());
                 assert_eq!(judgement.verdicts, whole.verdicts, "seed {seed}: lines {first} to {end}");
             }
-            // Until a new disk has met the others, nobody knows that it is of this cluster.
+            // A new disk cannot be assigned to the cluster until it has connected to a peer.
             if is_honest && is_whole && !is_late && end > 40 {
                 honest += 1;
                 alone += usize::from(judgement.is_some());
@@ -190,7 +189,7 @@ mod tests {
         assert!(honest > 10 && alone * 10 > honest * 9, "it has judged {alone} of {honest} honest runs alone");
     }
 
-    /// It forgets old lines, and accuses nobody for that.
+    /// Discarding old lines must not cause false violations.
     #[test]
     fn a_long_run_needs_no_more_memory() {
         for log in HONEST {

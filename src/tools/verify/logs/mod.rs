@@ -1,10 +1,9 @@
-//! Logs of nodes, read from files: the lines of one node or of several, as the nodes print them, or as
-//! `docker compose logs`, `docker logs --timestamps` or `client cluster` show them.
+//! Reads and checks saved log output. A file may contain the lines of one or several nodes, either as printed by the
+//! nodes or as shown by `docker compose logs`, `docker logs --timestamps` or `client cluster`.
 //!
-//! A line ends with its [mark](crate::event::mark): if that is right, the line is whole, and says which process it
-//! belongs to and its place there. The numbers in the marks show which lines are missing, so their order in the file
-//! does not matter. Prefixes and colours are stripped; what is no line of a node is counted and left out, and so is a
-//! line that comes again.
+//! Each line ends with a [mark](crate::event::mark). A valid mark proves that the line is intact, and identifies its
+//! process and sequence number. Missing lines can therefore be detected, and the order in the file does not matter.
+//! Prefixes and colours are stripped. Duplicates and output from other programs are counted and skipped.
 
 mod encoding;
 mod item;

@@ -1,5 +1,5 @@
-//! Sorts lines into processes by their marks. A mark names the process, and its number shows the order of the lines and
-//! which are missing. A line with a wrong mark, or with none, keeps its place in the file, and proves nothing.
+//! Groups lines by process. A line's mark identifies its process, and the mark's sequence number reveals order and
+//! gaps. A line without a valid mark is unverified: it keeps its position in the file and cannot prove a violation.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,21 +8,21 @@ use crate::event::mark::Life;
 use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId, Term};
 
-/// A process without its START line counts only with this many lines. A changed line has a mark of a random process,
-/// which hardly ever gets a second line.
+/// The number of lines needed to accept a process whose START line is missing. The mark of an altered line decodes to a
+/// random process, which is very unlikely to have a second line.
 pub const FEW: usize = 8;
 
-/// A line of a process.
+/// One line of a process's output.
 pub struct Said {
     pub place: FilePlace,
     pub event: Event,
-    /// Its mark is right.
+    /// Whether the mark is valid.
     pub is_sure: bool,
-    /// Lines are missing right before it.
+    /// Whether lines are missing directly before this one.
     pub after_hole: bool,
 }
 
-/// The lines of a process that were found, in their order.
+/// The available lines of one process, in order.
 pub struct ProcessLines {
     pub node: NodeId,
     pub is_marked: bool,
@@ -30,7 +30,7 @@ pub struct ProcessLines {
 }
 
 impl ProcessLines {
-    /// Its disk, if its START line names it.
+    /// Returns the disk ID from the START line, if any.
     pub fn disk(&self) -> Option<DiskId> {
         match self.lines.first()?.event.fact {
             Fact::Start { disk, .. } => disk,
@@ -38,17 +38,17 @@ impl ProcessLines {
         }
     }
 
-    /// The terms of its first line and of its last. The next process on this disk begins at no lower term.
+    /// Returns the terms of the first and last lines. The next process on this disk cannot start at a lower term.
     pub fn terms(&self) -> (Term, Term) {
         let term = |line: Option<&Said>| line.map_or(0, |line| line.event.term);
         (term(self.lines.first()), term(self.lines.last()))
     }
 }
 
-/// What becomes of an item.
+/// Where a parsed line goes in the result.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    /// It is a copy, or a wrong way to read a line.
+    /// A duplicate or an incorrect parse.
     Dropped,
     Doubtful,
     Line(At),
@@ -57,12 +57,12 @@ enum Fate {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct At {
     process: usize,
-    /// The number of the line in that process. If that is a guess: the number of the line before it.
+    /// The line's sequence number, or that of the preceding line if `is_guess` is set.
     number: u64,
     is_guess: bool,
 }
 
-/// The processes that the items are of, what is missing, and how many lines came again.
+/// Groups `items` by process. Also returns the holes and the number of duplicates.
 pub fn of(items: Vec<Reading>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
     let (mut fates, marked, repeated) = statements(&items);
     keep_one_reading(&items, &mut fates);
@@ -78,8 +78,8 @@ pub fn of(items: Vec<Reading>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
     (lines.into_iter().map(process).collect(), holes, repeated)
 }
 
-/// Gives each line with a right mark its place, and drops its copies; all others are doubtful. Also returns how many
-/// processes there are, and how many lines were copies.
+/// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
+/// numbers of processes and duplicates.
 fn statements(items: &[Reading]) -> (Vec<Fate>, usize, usize) {
     let mut marked: HashMap<(NodeId, Life), Vec<(Marked, usize)>> = HashMap::new();
     for (number, item) in items.iter().enumerate() {
@@ -92,8 +92,8 @@ fn statements(items: &[Reading]) -> (Vec<Fate>, usize, usize) {
     processes.sort_by_key(|lines| lines.iter().map(|(_, item)| *item).min());
     let all = processes.len();
     processes.retain(|lines| lines[0].0.starts || lines.chunk_by(same_number).count() >= FEW);
-    // A line that was changed may name a real process by chance. Then no line has the number before or after its own,
-    // or another line has the same number.
+    // An altered line may decode to a real process by chance. Its sequence number then either has no neighbours or
+    // collides with that of another line.
     let changed = processes.len() < all;
     let (mut fates, mut repeated) = (vec![Fate::Doubtful; items.len()], 0);
     for (process, lines) in processes.iter().enumerate() {
@@ -119,7 +119,7 @@ fn same_number((one, _): &(Marked, usize), (other, _): &(Marked, usize)) -> bool
     one.number == other.number
 }
 
-/// Keeps one reading of each line: the one with a right mark, or else the first.
+/// Keeps one parse of each line: the one with a valid mark, or else the first.
 fn keep_one_reading(items: &[Reading], fates: &mut [Fate]) {
     let mut first = 0;
     for end in 1..=items.len() {
@@ -133,8 +133,8 @@ fn keep_one_reading(items: &[Reading], fates: &mut [Fate]) {
     }
 }
 
-/// Puts each doubtful line after the line of its node that comes before it in the file. Released versions wrote no
-/// marks: there each START begins a process.
+/// Places each unverified line after the same node's preceding line in the file. An unmarked START line, as written by
+/// older releases, begins a new process.
 fn place_doubtful(items: &[Reading], fates: &mut [Fate], marked: usize) {
     let mut last: HashMap<NodeId, (usize, At)> = HashMap::new();
     let mut next = marked;
@@ -157,13 +157,12 @@ fn place_doubtful(items: &[Reading], fates: &mut [Fate], marked: usize) {
     }
 }
 
-/// Makes a process of its lines, which come in any order, and notes what is missing.
+/// Sorts the lines of one process, and appends any missing or damaged ones to `holes`.
 fn process(mut lines: Vec<(At, Reading)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
     lines.sort_by_key(|(at, _)| *at);
     let node = lines[0].1.node;
     let mut process = ProcessLines { node, is_marked, lines: Vec::with_capacity(lines.len()) };
-    // The number of the last sure line, and how many doubtful ones have come since then; then whether the line before
-    // this one could not be read.
+    // The sequence number of the last verified line, and the number of unverified lines since then.
     let (mut before, mut doubtful) = (0, 0);
     let mut unread = false;
     let end = lines.len();
@@ -177,7 +176,7 @@ fn process(mut lines: Vec<(At, Reading)>, is_marked: bool, holes: &mut Vec<Hole>
             }
             (before, doubtful) = (at.number, 0);
         } else if mark.is_none() && count + 1 == end && (is_marked || event.is_none()) {
-            // The last line is cut off: the process was killed, or still runs.
+            // The last line is truncated: the process was killed or is still running.
             holes.push(Hole::CutOff { node, place });
             continue;
         } else if is_marked || event.is_none() {

@@ -1,5 +1,5 @@
-//! Turns the bytes of files into lines of nodes. A line with a right mark counts wherever it stands. If a terminal has
-//! wrapped a line, its pieces are joined until the mark is right.
+//! Parses files into log lines. A line with a valid mark is accepted at any position. Lines wrapped by a terminal are
+//! rejoined until they end with a mark.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,44 +15,45 @@ use crate::event::mark::Mark;
 use crate::text::utf16::Utf8;
 use crate::types::NodeId;
 
-/// The most lines that are kept, of all files: they stay in memory.
+/// The maximum number of lines across all files, which are all held in memory.
 pub const MAX_LINES: usize = 2_000_000;
-/// The longest line of a file that can be a node's, in bytes; what is longer is skipped in pieces.
+/// The maximum length of a log line. Longer lines are skipped in chunks.
 const MAX_LINE_BYTES: usize = 64 * 1024;
-/// No terminal is wider, in characters: a longer line is no part of one that was wrapped.
+/// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
 const MAX_WIDTH: usize = 1000;
-/// The most pieces that one wrapped line is joined from.
+/// The maximum number of fragments in a wrapped line.
 const MAX_PIECES: usize = 64;
 
-/// Why the files cannot be judged together.
+/// An error reading the input files.
 #[derive(Debug)]
 pub enum Unreadable {
     Io(String, io::Error),
-    /// The file, and what it is instead of a log.
+    /// The file is not log output. Contains its name and a description of its type.
     NoLog(String, &'static str),
+    /// The files contain more than [`MAX_LINES`] lines.
     TooLong,
 }
 
-/// A line whose mark has not come yet, and the lines after it, which may be more pieces of it: the text of each, and
-/// its width in characters.
+/// A line without a mark so far, and the following lines that may continue it.
 #[derive(Debug)]
 struct Pending {
     place: FilePlace,
+    /// The text of each fragment, and its width in characters.
     pieces: Vec<(String, usize)>,
 }
 
+/// Reads log output from one or more files into [`Logs`].
 #[derive(Debug, Default)]
 pub struct LogReader {
     files: Vec<String>,
     items: Vec<Reading>,
     pending: Option<Pending>,
-    /// The widest line of the present file so far: a terminal may have wrapped it there.
+    /// The width of the current file's longest line so far, as a guess at the terminal width.
     widest: usize,
     skipped: usize,
     repeated: usize,
     run_on: Option<FilePlace>,
-    /// The hashes of all lines without a mark. The same line again is a copy: no node logs the same twice in one
-    /// millisecond.
+    /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     seen: HashSet<u64>,
 }
 
@@ -61,7 +62,7 @@ impl LogReader {
         LogReader::default()
     }
 
-    /// Reads a file through. Reports call it by `name`.
+    /// Reads `input` to the end. `name` identifies the file in reports.
     pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
         let failed = |error| Unreadable::Io(name.to_owned(), error);
         self.files.push(name.to_owned());
@@ -104,8 +105,8 @@ impl LogReader {
         }
     }
 
-    /// Reads lines that have lost their line ends: each ends with its mark. Returns where the last one begins, which it
-    /// does not read.
+    /// Processes lines that have lost their newlines, splitting them after each mark. Returns the offset of the last
+    /// line, which is left to the caller.
     fn without_ends(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
         let mut first = 0;
         while let Some(end) = Mark::end(&bytes[first..]).map(|end| first + end)
@@ -118,7 +119,7 @@ impl LogReader {
         first
     }
 
-    /// Takes a line that has been read already, with its mark if it has one.
+    /// Adds an already parsed line. `text` includes the mark, if there is one.
     pub fn event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.items.len() + 1, part: 0 };
         let Some((text, mark)) = Mark::split(text) else {
@@ -128,7 +129,7 @@ impl LogReader {
         self.items.push(Reading { place, node: event.node, event: Some(event.clone()), mark });
     }
 
-    /// All lines in one order.
+    /// Merges and orders all lines read so far.
     pub fn finish(self) -> Logs {
         let (processes, holes, repeated) = processes::of(self.items);
         let belong = runs::belong(&processes);
@@ -144,8 +145,7 @@ impl LogReader {
         if place.part > 0 && text.trim().is_empty() {
             return;
         }
-        // A killed node can leave half a line without a line end. Then its next START stands on the same line of the
-        // file.
+        // A killed node may leave a partial line without a newline, directly followed by its next START line.
         let start = glued_start(&text);
         if start.is_some() || begins_like(&text).is_some() {
             let (before, text) = text.split_at(start.unwrap_or(0));
@@ -163,11 +163,11 @@ impl LogReader {
         self.widest = self.widest.max(width).min(MAX_WIDTH);
     }
 
-    /// Reads the pending line, if it ends with a right mark now.
+    /// Parses the pending line if it now ends with a mark.
     fn ends(&mut self) {
         let Some(Pending { place, pieces }) = &self.pending else { return };
         let place = *place;
-        // The last piece can end the line only if its last word has a `#`, or if it is one word: the rest of a mark.
+        // The last fragment can complete a mark only if its last word contains `#`, or if it is a single word.
         let last = pieces.last().map_or("", |(text, _)| text.trim_end());
         let word = last.rsplit(char::is_whitespace).next().unwrap_or(last);
         let may_end = word.contains('#') || word.len() == last.len();
@@ -178,8 +178,8 @@ impl LogReader {
         if !may_end {
             return;
         }
-        // Text copied from a terminal has lost the blanks at the end of each piece. They filled it up to the width of
-        // the terminal, which the widest piece shows.
+        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width,
+        // estimated from the widest fragment.
         let before = &pieces[..pieces.len() - 1];
         let widest = before.iter().map(|(_, width)| *width).max().unwrap_or(0);
         let mut texts: Vec<String> = Vec::new();
@@ -204,8 +204,8 @@ impl LogReader {
         let (Some(node), Some((text, mark))) = (begins_like(text), Mark::split(text)) else { return };
         let marked = Marked::new(text, mark);
         match self.items.last_mut() {
-            // This reading and the last one differ only in blanks between words, which the mark does not cover. Takes
-            // the one that can be read.
+            // This parse differs from the previous one only in spacing, which the mark does not cover. Keep whichever
+            // is a valid event.
             Some(last) if (last.place, last.mark) == (place, Some(marked)) => {
                 last.event = last.event.take().or_else(|| Event::read(text));
             }
@@ -213,7 +213,7 @@ impl LogReader {
         }
     }
 
-    /// The pending line gets no mark: reads its first piece without one, and skips the other pieces.
+    /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the rest.
     fn give_up(&mut self) {
         let Some(Pending { place, pieces }) = self.pending.take() else { return };
         self.skipped += pieces.len() - 1;
@@ -240,7 +240,7 @@ impl LogReader {
     }
 }
 
-/// The pieces in one text, each but the last filled up with blanks to that width.
+/// Joins the fragments, padding all but the last with spaces to `width`.
 fn joined(pieces: &[(String, usize)], width: usize) -> String {
     let mut text = String::new();
     for (number, (piece, own)) in pieces.iter().enumerate() {
@@ -251,7 +251,7 @@ fn joined(pieces: &[(String, usize)], width: usize) -> String {
     text
 }
 
-/// The text with the quotation marks and blanks that a node writes, if an editor has made others of them.
+/// Reverts an editor's typographic quotes and non-breaking spaces to ASCII. Returns `None` if there are none.
 fn plain_letters(text: &str) -> Option<String> {
     let plain = |letter| match letter {
         '\u{a0}' => ' ',

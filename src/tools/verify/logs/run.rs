@@ -1,4 +1,4 @@
-//! What the files held: the lines of all runs in one order, and what is missing.
+//! Merges the lines of all processes into one sequence.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use super::turn::{LogLine, midnight, stream};
 use crate::event::{Fact, order};
 use crate::types::NodeId;
 
+/// The merged contents of the input files.
 #[derive(Clone, Debug, Default)]
 pub struct Logs {
     pub files: Vec<String>,
-    /// A cause stands before its effect; each process's lines are in its own order.
+    /// All lines, with causes before their effects and each process's lines in order.
     pub lines: Vec<LogLine>,
     pub holes: Vec<Hole>,
-    /// How many lines were no node's.
+    /// The number of skipped lines that did not come from a node.
     pub skipped: usize,
-    /// How many lines came again, and were left out.
+    /// The number of skipped duplicates.
     pub repeated: usize,
-    /// The first place where lines without marks have lost their line ends, so that nobody can separate them. `None`:
-    /// there is no such place.
+    /// The first place, if any, where unmarked lines have lost their newlines and cannot be separated.
     pub run_on: Option<FilePlace>,
 }
 
@@ -42,8 +42,8 @@ impl Logs {
         logs
     }
 
-    /// Splits the logs into runs, in the order of the files. A run has the lines of all processes whose disks have met.
-    /// Lines that were no node's are counted with the first run.
+    /// Splits the logs into runs, in file order. A run consists of all processes whose disks are linked by peer
+    /// connections. Skipped lines are counted in the first run.
     pub fn split(mut self) -> Vec<Logs> {
         let mut runs: BTreeMap<usize, Vec<LogLine>> = BTreeMap::new();
         for line in std::mem::take(&mut self.lines) {
@@ -67,7 +67,7 @@ impl Logs {
         runs
     }
 
-    /// The nodes that have logged something.
+    /// Returns the nodes that have logged at least one line.
     pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes: Vec<NodeId> = self.lines.iter().map(|line| line.event.node).collect();
         nodes.sort();
@@ -75,13 +75,13 @@ impl Logs {
         nodes
     }
 
-    /// The nodes of the cluster that have logged nothing.
+    /// Returns the cluster members that have logged nothing.
     pub fn silent(&self) -> Vec<NodeId> {
         let nodes = self.nodes();
         (1..=self.size().unwrap_or(0)).map(NodeId).filter(|node| !nodes.contains(node)).collect()
     }
 
-    /// The size of the cluster, if a line shows it.
+    /// Returns the cluster size, if any line shows it.
     pub fn size(&self) -> Option<u64> {
         self.lines.iter().find_map(|line| match line.event.fact {
             Fact::Start { size, .. }
@@ -92,7 +92,7 @@ impl Logs {
         })
     }
 
-    /// `node_1.log:12`.
+    /// Formats `place` like `node_1.log:12`.
     pub fn place(&self, place: FilePlace) -> String {
         format!("{}:{}", self.files.get(place.file).map_or("?", String::as_str), place.line)
     }

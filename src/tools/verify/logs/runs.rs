@@ -1,5 +1,5 @@
-//! Which processes belong together: disks that have met are one cluster. Several runs in one file, or several students'
-//! files in one call, differ in their disks.
+//! Groups processes into clusters by the disk IDs in their START and PEER lines. This separates several runs in one
+//! file, or the files of several students.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,15 +7,15 @@ use super::processes::ProcessLines;
 use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId};
 
-/// The cluster of each process, and the run that shows it.
+/// The cluster and run that a process belongs to.
 pub struct Belongs {
-    /// Only lines of one cluster can contradict each other.
+    /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// A process that met nobody is shown with the run before it.
+    /// A process that never connected to a peer is reported with the preceding run.
     pub run: usize,
 }
 
-/// Sets that grow together (union-find).
+/// Disjoint sets, stored as the parent of each element.
 #[derive(Debug, Default)]
 struct Sets(Vec<usize>);
 
@@ -39,7 +39,7 @@ impl Sets {
     }
 }
 
-/// Processes, and the disks that their lines name. Those that name the same disk are of one cluster.
+/// Tracks cluster membership: processes that mention the same disk belong to the same cluster.
 #[derive(Debug, Default)]
 pub struct Clusters {
     sets: Sets,
@@ -47,12 +47,12 @@ pub struct Clusters {
 }
 
 impl Clusters {
-    /// The number of the new process.
+    /// Adds a process and returns its index.
     pub fn add_process(&mut self) -> usize {
         self.sets.add()
     }
 
-    /// Takes a line of the process.
+    /// Links `process` to the disk mentioned in `line`, if any.
     pub fn observe(&mut self, process: usize, line: &Event) {
         if let Fact::Start { disk: Some(disk), .. } | Fact::Peer { disk: Some(disk), .. } = line.fact {
             let set = *self.disks.entry(disk).or_insert_with(|| self.sets.add());
@@ -64,12 +64,13 @@ impl Clusters {
         self.sets.of(process)
     }
 
-    /// All processes are of one cluster.
+    /// Returns whether all processes belong to the same cluster.
     pub fn are_one(&mut self) -> bool {
         (0..self.sets.0.len()).all(|one| self.of(one) == self.of(0))
     }
 }
 
+/// Returns the cluster and run of each process.
 pub fn belong(processes: &[ProcessLines]) -> Vec<Belongs> {
     let mut known = Clusters::default();
     processes.iter().for_each(|_| _ = known.add_process());
@@ -95,8 +96,8 @@ pub fn belong(processes: &[ProcessLines]) -> Vec<Belongs> {
     clusters.iter().map(belongs).collect()
 }
 
-/// Released versions did not name disks. Their next run begins when each of the nodes has started with a new disk
-/// again.
+/// Groups the processes of older releases, which logged neither marks nor disk IDs. A new run begins once every node
+/// has started with another new disk.
 fn released(processes: &[ProcessLines], sets: &mut Sets) {
     let mut disks: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut of = Vec::new();

@@ -1,4 +1,4 @@
-//! Strips what other programs have put around a node's line.
+//! Strips the prefixes and formatting that other programs add to a node's log lines.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::text::Strings;
 use crate::types::NodeId;
 use crate::types::field::node_id;
 
-/// The line as the node printed it: without its end, colours, and the prefix of Compose or `client cluster`.
+/// Removes the newline, colours, and any prefix such as that of Compose or `client cluster`.
 pub fn strip(line: &str) -> Cow<'_, str> {
     let line = line.trim_end_matches(['\n', '\r']);
     if let Some(text) = unpacked(line) {
@@ -26,8 +26,8 @@ pub fn strip(line: &str) -> Cow<'_, str> {
     }
 }
 
-/// Where the node's own line begins, whatever stands before it: the prefixes of Compose, docker, kubectl, journald,
-/// `grep -n`, `ts`, a quote's `> `. A line that is quoted in a string does not count.
+/// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
+/// `grep -n`, `ts` or quoting with `> `. Log lines inside string literals are ignored.
 fn prefix(line: &str) -> usize {
     let digit = |at: usize| line.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
     let begins = |at: &usize| {
@@ -41,12 +41,12 @@ fn prefix(line: &str) -> usize {
     (0..line.len()).filter(outside).find(begins).unwrap_or(0)
 }
 
-/// Does another node's line begin in this one?
+/// Returns whether a second log line begins within `text`.
 pub fn holds_another(text: &str) -> bool {
     text.find(' ').is_some_and(|end| prefix(&text[end..]) > 0)
 }
 
-/// The text within a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
+/// Extracts the text from a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
 fn unpacked(line: &str) -> Option<String> {
     let mut rest = line.trim_start().strip_prefix("{\"log\":\"")?.chars();
     let mut text = String::new();
@@ -68,22 +68,21 @@ fn unpacked(line: &str) -> Option<String> {
     Some(text)
 }
 
-/// Where a START line begins within the text, glued to half a line before it.
+/// Returns the offset of a START line that directly follows a truncated line in `text`.
 pub fn glued_start(text: &str) -> Option<usize> {
     let topic = text.rfind(" START ")?;
-    // The START line begins with its time, four columns before the topic. So this looks for the nearest time and node
-    // before the topic.
+    // Search backwards from the topic for the timestamp and node that begin the line, four columns earlier.
     let at = (1..topic).rev().take(60).find(|at| text.get(*at..).is_some_and(|text| begins_like(text).is_some()))?;
     if let Some((start, mark)) = Mark::split(&text[at..]) {
         return mark.is_start(start).then_some(at);
     }
-    // Released versions wrote no marks. There a START line within a whole line, or right after a quotation mark, is
-    // only quoted.
+    // Older releases wrote no marks. Treat the START line as a quotation if the whole text is a valid line, or if it
+    // directly follows a quote character.
     let is_start = Event::read(&text[at..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
     (is_start && Event::read(text).is_none() && !text[..at].ends_with('"')).then_some(at)
 }
 
-/// The node, if the text begins like one of its lines: `12:00:00.001 node_1 t…`.
+/// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`.
 pub fn begins_like(text: &str) -> Option<NodeId> {
     let pattern = "00:00:00.000";
     let (time, rest) = text.split_at_checked(pattern.len())?;

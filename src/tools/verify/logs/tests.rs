@@ -1,4 +1,4 @@
-//! Prefixes, colours, half lines, midnights, several files, large numbers, and anything else that is no log.
+//! Tests of the reader and checker with unusual input: other programs' output, damaged lines and large numbers.
 
 use super::*;
 use crate::effort::{takes_linear_time, work_time};
@@ -17,7 +17,7 @@ fn read(files: &[&str]) -> Logs {
     reader.finish()
 }
 
-/// The lines of one process.
+/// Appends marks to `lines` as if one process had printed them.
 fn marked(lines: &[&str]) -> Vec<String> {
     let mut marker = Marker::default();
     lines.iter().map(|line| format!("{line} {}", marker.next(line))).collect()
@@ -40,7 +40,7 @@ fn what_others_put_between_lines_is_skipped() {
     assert_eq!(reader.finish().lines[0].place, FilePlace { file: 0, line: 2, part: 0 });
 }
 
-/// Wherever a kill cuts a line off, nothing wrong is read, and all other lines are.
+/// A line truncated at any position is never misparsed, and all other lines are still read.
 #[test]
 fn half_lines_at_a_kill() {
     let first =
@@ -69,7 +69,7 @@ fn a_line_that_quotes_a_start_is_no_start() {
     assert_eq!(events(&read(&[&lines.join("\n")])), lines);
 }
 
-/// Changed lines stand at their place, prove nothing, and are shown.
+/// An altered line keeps its position and is reported as a hole, but cannot prove a violation.
 #[test]
 fn changed_lines_accuse_nobody() {
     let vote = |to: u64| format!("12:00:01.000 node_1 t1  FOLLOWER  VOTE       granted to node_{to}");
@@ -84,7 +84,7 @@ fn changed_lines_accuse_nobody() {
     assert!(matches!(judged(&released), Some(Verdict::Unjudged(_))));
 }
 
-/// No number in a line makes it allocate, and the time grows with the lines.
+/// Large numbers in a line cause no large allocations, and the run time is linear in the number of lines.
 #[test]
 fn numbers_and_time() {
     let huge = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
@@ -106,7 +106,6 @@ fn numbers_and_time() {
     });
 }
 
-/// Neither the reader nor the judge panics, whatever the input is.
 #[test]
 fn nonsense() {
     let mut random = crate::text::random::Random::from_seed(1);
@@ -126,8 +125,8 @@ fn nonsense() {
     }
 }
 
-/// node_2 is killed before it prints that it stands in term 2, and comes back with an empty disk, with which it stands
-/// in term 2 too. node_1 has voted for the first of the two.
+/// node_1 votes for node_2 in term 2, but node_2 is killed before logging its candidacy. node_2 then restarts with an
+/// empty disk and becomes a candidate in term 2 again.
 #[test]
 fn a_node_that_lost_its_disk_is_another_candidate() {
     let voter = marked(&[

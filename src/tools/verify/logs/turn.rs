@@ -1,4 +1,4 @@
-//! Puts the processes of a node in order, and makes the times of their lines count on over midnight.
+//! Orders a node's processes, and adjusts timestamps so that they keep increasing past midnight.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,23 +9,23 @@ use super::processes::{ProcessLines, Said};
 use crate::event::{Event, order};
 use crate::types::DiskId;
 
-/// One line of a node's log. The time of its event counts on over midnight; it prints as the time of day.
+/// One line of log output. Its timestamp keeps increasing past midnight, but is displayed as a time of day.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
     pub place: FilePlace,
     pub event: Arc<Event>,
-    /// Its mark is right: it is as the node wrote it.
+    /// Whether the mark is valid, which proves that the line is unaltered.
     pub is_sure: bool,
-    /// Lines of this process are missing right before this one.
+    /// Whether lines of the same process are missing directly before this one.
     pub after_hole: bool,
-    /// It is the first one of its process here.
+    /// Whether this is the first available line of its process.
     pub is_first: bool,
-    /// The number of its cluster. Only lines of one cluster can contradict each other.
+    /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
     pub run: usize,
 }
 
-/// The lines of a node's processes, each with its cluster, one after the other.
+/// Concatenates the lines of one node's processes in order. Each process is paired with its cluster.
 pub fn stream(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine> {
     let mut before = Duration::ZERO;
     let mut lines = Vec::new();
@@ -40,8 +40,8 @@ pub fn stream(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine>
     lines
 }
 
-/// Puts the processes of a node in order: that of the file if they stand there one after the other, otherwise that of
-/// their times. Processes of one disk then follow the order of their terms.
+/// Sorts a node's processes by file position if they appear one after another in a single file, and by time otherwise.
+/// Processes that share a disk are then reordered by term.
 fn in_turn(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLines)> {
     let place = |line: Option<&Said>| line.map(|line| line.place);
     let mut spans: Vec<_> =
@@ -67,7 +67,7 @@ fn in_turn(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLine
     processes.into_iter().map(|(_, process)| process).collect()
 }
 
-/// If some logs begin before midnight and others after it, moves the times of the latter to the next day.
+/// If some streams begin before midnight and others after it, moves the latter to the next day.
 pub fn midnight(streams: &mut [Vec<LogLine>]) {
     let days = order::days_later(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
     for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {
