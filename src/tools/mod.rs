@@ -1,6 +1,6 @@
 //! Library code that only the client uses. It is built with the feature `client`.
 //!
-//! - [`session`]: what a client does with a node's answer: which node to ask next, and when to retry.
+//! - [`session`]: the client's request logic: which node to contact, and when to retry.
 //! - [`verify`]: checks the log output of a run against the rules of Raft. It shares no code with the algorithm.
 //! - [`play`]: a cluster in virtual time that follows a *story*, a script with one step per line.
 //!

@@ -1,27 +1,28 @@
-//! Nodes with a bug, for stories whose reader must find it. Each breaks one rule of Figure 2.
+//! Deliberate bugs for stories in which the player must find the bug. Each breaks one rule of Figure 2.
 
 use crate::raft::rules::{Paper, Rules};
 use crate::trust::TrustRules;
 use crate::types::message::{Body, Message};
 use crate::types::{EntryId, NodeId, Term};
 
-/// In a story `bug=1` is the first of them: a name would give the answer away.
+/// A bug that all nodes of a story share. Stories select it by number (`bug=1` is the first), because a name would
+/// reveal the solution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// It votes for each candidate that asks, for the second one of a term too (§5.2).
+    /// Grants every vote request, even after voting for another candidate in the same term (§5.2).
     VotesTwice,
-    /// Half of the nodes, rounded down, is a majority for it (§5.2).
+    /// Treats half of the nodes, rounded down, as a majority (§5.2).
     HalfIsMajority,
-    /// It commits an entry of an older term as soon as a majority has it (Figure 8).
+    /// Commits an entry from an older term as soon as a majority has it (Figure 8).
     CountsOldEntries,
-    /// It loses its vote in a crash (Figure 2, "persistent state"). The rules are right, the disk is not: see
+    /// Loses its vote in a crash (Figure 2, "persistent state"). This bug is in the disk, not in the rules: see
     /// `VirtualCluster::crash`.
     ForgetsVote,
-    /// It votes for a candidate whose log lacks entries that it has (§5.4.1).
+    /// Votes for a candidate whose log is less up-to-date than its own (§5.4.1).
     VotesForAnyLog,
-    /// A vote of an earlier term counts in this one (xraft #33).
+    /// Counts a vote from an earlier term in the current election (xraft #33).
     BelievesOldVotes,
-    /// "At least as up-to-date" compares the lengths of the logs alone (openraft a48a3282).
+    /// Compares only the log lengths to decide "at least as up-to-date" (openraft a48a3282).
     ComparesLengths,
 }
 
@@ -64,7 +65,7 @@ impl Rules for Bug {
         }
     }
 
-    /// The two logs that such a bug leads to must become visible in the story.
+    /// Disables the content check, so that the story can show the diverging logs that a bug produces.
     fn compares_contents(&self) -> bool {
         false
     }

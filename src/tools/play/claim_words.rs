@@ -1,9 +1,9 @@
-//! A claim as an English sentence: `see 2: t7 VOTE denied node_3` is "node_2 denied its vote to node_3 in term 7".
+//! Formats a claim as a sentence: `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
 
 use super::{By, Claim, Word};
 use crate::text::{listed, quote};
 
-/// The common claims without their term, and what they say. `$` is an entry or a string, and `%` a node.
+/// Patterns of common claims (without the term) and their phrases. `$` is an entry id or a string, and `%` a node.
 const PHRASES: [(&str, &str); 20] = [
     ("", "logged a line"),
     ("PRE-CAND", "became pre-candidate"),

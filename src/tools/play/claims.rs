@@ -1,10 +1,10 @@
-//! What must hold in a story, in words of the log: `see 2 3: COMMIT "SET 5"`, `never TRUNCATE "SET 5"`.
+//! Claims: assertions about a story's log output, such as `see 2 3: COMMIT "SET 5"` or `never TRUNCATE "SET 5"`.
 //!
-//! A line fits if it has all words of the claim, in their order. A string or an entry's id also fits a line that covers
-//! the entry without naming it ([`Entries`]). Stories are kept for years, so a claim may have only words that lines
-//! will always have ([`FORMS`]); a mistyped word would make `never` true for ever.
+//! A line matches if it contains all words of the claim in order. A string or an entry id also matches a line whose
+//! range of entries includes that entry (see [`Entries`]). A claim may only use the stable words in [`LINE_FORMATS`],
+//! because stories are kept for years, and because a typo would make `never` always true.
 //!
-//! `see judge: election-safety` is about all lines together: it holds if they break this promise of Raft.
+//! `see judge: election-safety` applies to the whole run: it holds if the run violates that Raft property.
 
 #[path = "claim_words.rs"]
 mod claim_words;
@@ -20,8 +20,8 @@ use crate::tools::verify::property::Property;
 use crate::types::field::{node_id, real_id};
 use crate::types::{EntryId, NodeId, Role, Term};
 
-/// The words that a claim can have, for each kind of line. `node_1`, `t1` and `leader` stand for any node, term and
-/// role; `values` is where entries and strings are allowed.
+/// The words that a claim may use, for each kind of log line. `node_1`, `t1` and `leader` stand for any node, term and
+/// role. `values` marks where entry ids and strings are allowed.
 const FORMS: [&str; 24] = [
     "START",
     "STATE leader -> leader",
@@ -50,30 +50,31 @@ const FORMS: [&str; 24] = [
 ];
 /// The columns before the topic.
 const COLUMNS: &str = "node_1 t1 LEADER";
-/// What a client asks, and what it gets. The strings stand between the two.
+/// A client's line consists of one of these requests, its strings, and one of [`REPLIES`].
 const REQUESTS: [&str; 4] = ["append", "put", "append-to", "read"];
 const ANSWERS: [&str; 5] = ["ok entry", "redirect node_1", "no leader", "unknown", "nothing"];
-/// Words without a meaning of their own. A claim may have them, because people copy them from a line.
+/// Words that are ignored. They are allowed because users copy them from log lines.
 const SMALL: [&str; 5] = ["from", "to", "on", "for", "by"];
-/// The longest claim, in words. No line has more.
+/// The maximum number of words in a claim. No log line has more.
 const MOST_WORDS: usize = 20;
 
+/// An assertion that a run contains a matching line (`see`), or contains none (`never`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// `never`: no line may fit. Otherwise it is `see`: a line must fit.
+    /// True for `never`, false for `see`.
     never: bool,
     by: By,
     words: Vec<Word>,
 }
 
-/// Whose lines the claim is about.
+/// Selects the lines that a claim applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum By {
     AnyNode,
-    /// With `see`, each of these nodes must print such a line.
+    /// With `see`, each of these nodes must print a matching line.
     Nodes(Vec<NodeId>),
     Client,
-    /// All lines together: the judge finds that they break this promise.
+    /// The whole run, which is checked for a violation of this property.
     Judge(Property),
 }
 
@@ -85,27 +86,27 @@ enum Word {
     Other(String),
 }
 
-/// The result of a claim. Lines are given by their index in the run.
+/// The result of checking a claim. Lines are identified by their index in the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// These lines prove it.
+    /// The claim holds, and these lines are the evidence.
     Holds(Vec<usize>),
-    /// There is no such line of the node `by`, or of anybody if that is `None`. `nearest` is the line with the most
-    /// words of the claim.
+    /// A `see` claim failed: node `by` (or any node or client, if `None`) has no matching line. `nearest` is the line
+    /// that matches the most words of the claim.
     Missing { by: Option<NodeId>, nearest: Option<usize> },
-    /// This line fits a claim with `never`.
+    /// A `never` claim failed: this line matches.
     Came(usize),
-    /// The claim says that this promise is broken, but it is kept.
+    /// A `see judge:` claim failed: the run does not violate this property.
     Kept(Property),
-    /// These lines break a promise that should hold; the text says how.
+    /// A `never judge:` claim failed: these lines violate the property, and the text explains how.
     Broken(Vec<usize>, String),
 }
 
 impl ReadClaim for Claim {
-    /// `2 3: COMMIT "SET 5"`, `*: STATE`, `client: redirect`, `STATE`, `judge: election-safety`. `strings` are those
-    /// that the story has used until now; `None`: it may use any.
+    /// Parses a claim such as `2 3: COMMIT "SET 5"`, `*: STATE`, `client: redirect`, `STATE` or
+    /// `judge: election-safety`.
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Claim, String> {
-        // Nodes, `client` or `judge` stand before the first colon. After other words the colon is part of a line.
+        // The first colon ends the subject (nodes, `client` or `judge`). After any other text, it is part of the claim.
         let (before, after) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let is_name = |word: &str| number(word).is_some() || node_id(word).is_some();
@@ -131,17 +132,17 @@ impl ReadClaim for Claim {
 }
 
 impl Claim {
-    /// An error if no line can ever have these words in this order.
+    /// Returns an error if no line can ever contain these words in this order.
     fn check(&self) -> Result<(), String> {
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
         let is_client = self.by == By::Client;
-        // In lower case it is a word in the text of a line, where it often means another node.
+        // Lower-case `leader` is a word in a line's message, where it often refers to another node.
         if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
             return Err("write LEADER in upper case for the node's own role".to_string());
         }
         let forms: Vec<String> = match is_client {
             true => REQUESTS.iter().flat_map(|ask| ANSWERS.map(|answer| format!("{ask} values {answer}"))).collect(),
-            // Without a topic, only the columns count. So `LEADER t1` fits no line: the term stands before the role.
+            // Without a topic, only the columns can match. `LEADER t1` is invalid: the term comes before the role.
             false if kinds.iter().all(|kind| is_column(kind)) => vec![format!("{COLUMNS} values")],
             false => FORMS.iter().map(|form| format!("{COLUMNS} {form}")).collect(),
         };
@@ -159,8 +160,7 @@ impl Claim {
         Err(format!("no line that {speaker} has these words in this order; closest format: {nearest}"))
     }
 
-    /// The same claim about a log that already ends with `from` when the story begins: indexes and terms count on from
-    /// there.
+    /// Returns this claim with its indexes and terms offset by `base`, the last log entry when the story starts.
     pub fn after(&self, from: EntryId) -> Claim {
         let later = |word: &Word| match word {
             Word::Entry(id) => Word::Entry(EntryId::new(id.index + from.index, id.term + from.term)),
@@ -170,17 +170,18 @@ impl Claim {
         Claim { words: self.words.iter().map(later).collect(), ..self.clone() }
     }
 
-    /// What it costs to compare the claim with one line: 1 per word, and 8 if the judge does it.
+    /// Returns the cost of checking the claim against one line: 1 per word, or 8 for a `judge:` claim.
     pub fn cost(&self) -> usize {
         if self.asks_judge() { 8 } else { self.words.len() }
     }
 
+    /// Returns true for a `judge:` claim.
     pub fn asks_judge(&self) -> bool {
         matches!(self.by, By::Judge(_))
     }
 
-    /// Compares the claim with the lines of the run until now: the index, the event and the text of each. A line about
-    /// a client has no event.
+    /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
+    /// event.
     pub fn judge<'a>(
         &self,
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
@@ -222,7 +223,7 @@ impl Claim {
             }
         }
         let Some(missing) = missing.first().filter(|_| !self.never) else { return Finding::Holds(found) };
-        // An entry counts more than a word: it says what the claim is about.
+        // Find the closest line. Entry ids and strings count double, because they identify what the claim is about.
         let weight = |(word, _): (&Word, &Sought)| if matches!(word, Word::Entry(_) | Word::Text(_)) { 2 } else { 1 };
         let theirs = run.filter(|(_, event, _)| by(*event) == Some(*missing));
         let near = theirs.map(|(place, event, text)| {
@@ -234,7 +235,7 @@ impl Claim {
     }
 }
 
-/// Can a line of this topic have these words? A line about a pre-vote does not fit `VOTE` alone: a pre-vote is no vote.
+/// Returns whether the line's topic is compatible with the claim. A plain `VOTE` does not match a pre-vote line.
 fn can_fit(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
     let Some(topic) = event.map(|event| event.fact.topic()) else { return true };
     let is_question = topic == "VOTE" && text.contains(" pre-vote ");
@@ -242,17 +243,17 @@ fn can_fit(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
     (!is_question || is_asked_for) && kinds.iter().all(|kind| *kind == topic || !is_topic(kind))
 }
 
-/// Is it a word of the columns before the topic, or a string or an entry, which can stand anywhere?
+/// Returns true for the columns before the topic, and for strings and entry ids, which may appear anywhere.
 fn is_column(kind: &str) -> bool {
     ["node_1", "t1", "LEADER", "text", "entry"].contains(&kind)
 }
 
-/// Is it the word in the TOPIC column of some line?
+/// Returns true if `word` can appear in the TOPIC column.
 fn is_topic(word: &str) -> bool {
     FORMS.iter().any(|form| form.split(' ').next() == Some(word))
 }
 
-/// Finds the words of a claim in a line, one after the other.
+/// Returns a closure that matches the words of a claim against a line, one per call and in order.
 fn finder<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> impl FnMut((&Word, &Sought)) -> bool {
     let (mut rest, mut at_columns) = (words(text), true);
     move |(word, sought)| {
@@ -269,7 +270,7 @@ fn finder<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> 
         match (word, event) {
             (Word::Entry(id), Some(event)) => entries.is_about(event, *id),
             (Word::Text(_), Some(event)) => entries.has(event, sought),
-            // At the beginning, or after the node, it is the TERM column. Later it is a term in the text of the line.
+            // A term at the start or after the node matches the TERM column. A later one matches the line's message.
             (Word::Term(term), Some(event)) if is_column => event.term == *term,
             (Word::Entry(id), None) => take(&id.to_string()),
             (Word::Text(text), None) => take(&quote(text)),
@@ -280,7 +281,7 @@ fn finder<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> 
 }
 
 impl Finding {
-    /// The lines that decide the claim, or else the nearest line.
+    /// Returns the lines that decide the claim, or else the closest line.
     pub fn lines(&self) -> impl Iterator<Item = usize> {
         let (proof, line) = match self {
             Finding::Holds(lines) | Finding::Broken(lines, _) => (&lines[..], None),
@@ -291,7 +292,7 @@ impl Finding {
         proof.iter().copied().chain(line)
     }
 
-    /// Why the claim does not hold; `None`: it holds. `text` gives the text of a line.
+    /// Returns the reason why the claim fails, or `None` if it holds. `text` looks up a line by its index.
     pub fn why<'a>(&self, text: impl Fn(usize) -> &'a str) -> Option<String> {
         let near = |nearest: Option<usize>| nearest.map_or(String::new(), |at| format!("; closest line: {}", text(at)));
         match self {
@@ -320,7 +321,7 @@ impl Word {
         if let Word::Text(text) = self { entries.seek(text) } else { Sought::default() }
     }
 
-    /// Its word in [`FORMS`].
+    /// Returns the word or placeholder that represents this word in [`LINE_FORMATS`].
     fn kind(&self) -> &str {
         match self {
             Word::Entry(_) => "entry",
@@ -334,8 +335,8 @@ impl Word {
     }
 }
 
-/// Does the form have these kinds of words, in their order? Without `values_in_order`, strings and entries may stand
-/// anywhere.
+/// Returns whether `format` contains `kinds` in order. Unless `values_in_order` is set, strings and entry ids may
+/// appear anywhere.
 fn has_kinds(line: &str, kinds: &[&str], values_in_order: bool) -> bool {
     let mut rest = line.split(' ').peekable();
     let mut has = |kind: &str| {
@@ -355,8 +356,8 @@ fn has_kinds(line: &str, kinds: &[&str], values_in_order: bool) -> bool {
     kinds.iter().all(|kind| has(kind))
 }
 
-/// All words that a claim about a node's line can have, or one about what a client hears; but no roles, numbers or
-/// strings.
+/// Returns the keywords allowed in a claim about a node, or about a client if `is_client` is set. Roles, numbers and
+/// strings are not included.
 pub fn fixed_words(is_client: bool) -> Vec<&'static str> {
     let forms = if is_client { [&REQUESTS[..], &ANSWERS].concat() } else { FORMS.to_vec() };
     let all = forms.into_iter().flat_map(|form| form.split(' '));
@@ -367,10 +368,11 @@ pub fn fixed_words(is_client: bool) -> Vec<&'static str> {
     words
 }
 
+/// Parses and validates the words of a claim.
 struct Reader<'a> {
     is_client: bool,
     members: Members,
-    /// The strings that the story has used until now. `None`: the claim may use any.
+    /// The strings that the story has used so far, or `None` if any string is allowed.
     strings: Option<&'a [Arc<str>]>,
 }
 
@@ -403,7 +405,7 @@ impl Reader<'_> {
         if node_id(word).is_some() {
             self.members.node(word)?;
         } else if matches!(read, Word::Other(_)) && !known.contains(&word) {
-            // A string of one word needs no quotation marks, as in `append 1 hello`.
+            // A one-word string needs no quotation marks, as in `append 1 hello`.
             return self
                 .string(word)
                 .ok_or_else(|| format!("{word} is not allowed in a claim; {}", self.help(word, &known)));

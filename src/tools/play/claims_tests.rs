@@ -4,7 +4,7 @@ use crate::tools::play::{Said, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
-/// Why the last claim of the story does not hold, or cannot be read.
+/// Returns the story's error, or else the reason why its last failing claim does not hold.
 fn wrong(story: &str) -> Option<String> {
     let run = super::super::story(story);
     run.wrong.clone().or_else(|| run.broken().pop())
@@ -45,7 +45,7 @@ fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
     }
 }
 
-/// `never` with a mistyped word would be true for ever.
+/// Otherwise a typo would make `never` always true.
 #[test]
 fn a_claim_that_no_line_can_ever_have_is_an_error() {
     for (claim, why) in [
@@ -76,7 +76,7 @@ fn a_claim_that_no_line_can_ever_have_is_an_error() {
     }
 }
 
-/// People keep stories for years: these words must stay in the lines that nodes print.
+/// Users keep stories for years, so these words must remain in the nodes' log lines.
 #[test]
 fn each_form_of_a_claim_is_one_of_a_line() {
     let kinds = |line: &str| -> Vec<String> {
@@ -119,14 +119,14 @@ fn a_claim_is_about_its_entry_alone() {
     }
 }
 
-/// TRUNCATE names entries only by their ids, and after a start one COMMIT covers all entries that the log had.
+/// TRUNCATE shows only entry ids, and after a restart a single COMMIT covers all entries of the log.
 #[test]
 fn a_string_is_found_in_the_middle_of_a_line() {
     let begin = "lab 3\ntimer 1\ndeliver\nappend 1 \"one\"\nappend 1 \"two\"\nappend 1 \"three\"\ndeliver\n\
                  partition 1 | 2 3\nappend 1 \"lost\"\nappend 1 \"gone\"\nappend 1 \"last\"\ntimer 2\ndeliver\n\
                  append 2 \"kept\"\nappend 2 \"also\"\ndeliver\nheal\ntimer 2\ndeliver\n\
                  crash 1 2 3\nrestart 1 2 3\ntimer 3\ndeliver\n";
-    // The line also names 5@2, the entry that the leader has there.
+    // The TRUNCATE line also mentions 5@2, the leader's entry at that index, which must not match.
     let other = wrong(&format!("{begin}see 1: TRUNCATE 5@2")).unwrap_or_default();
     assert!(other.contains("node_1 logged no matching line"), "{other}");
     let run = story(&format!(

@@ -1,4 +1,4 @@
-//! The requests of clients, and their answers.
+//! Client requests to virtual nodes, and their replies.
 
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::raft::ready::{Committed, Refusal};
@@ -8,20 +8,18 @@ use crate::types::{Command, EntryId, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 impl VirtualCluster {
-    /// Clients ask the node to append these commands, all at once. The words before each command name the request in
-    /// the run.
+    /// Submits write requests to a node in one batch. Each command has a label that identifies it in the run's output.
     pub fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
         self.ask(id, requests.into_iter().filter_map(|(words, command)| Some((words, Request::for_command(command)?))))
     }
 
-    /// Clients ask the node for the lists of these keys, all at once. The words before each key name the request in the
-    /// run.
+    /// Submits read requests to a node in one batch. Each is a pair of a label for the run's output and a key.
     pub fn read(&mut self, id: NodeId, reads: Vec<(String, String)>) -> Result<(), String> {
         let get = |key: String| Request::Get { key: key.into(), from: 1, local: false };
         self.ask(id, reads.into_iter().map(|(words, key)| (words, get(key))))
     }
 
-    /// The node takes these requests in one step.
+    /// Passes labelled requests to a node, which handles them in one step.
     pub fn ask(&mut self, id: NodeId, requests: impl IntoIterator<Item = (String, Request)>) -> Result<(), String> {
         let (now, mut inputs) = (self.now, Vec::new());
         for (words, request) in requests {
@@ -65,7 +63,7 @@ impl VirtualCluster {
     }
 }
 
-/// An answer in the words of a story. `applied` is the store's result, if the request got that far.
+/// Formats a reply in the short form that stories use. `applied` is the store's result, if the request was applied.
 fn in_short(Response { request, answer, .. }: &Response<String>, applied: Option<Applied>) -> String {
     match (answer, applied) {
         (Answer::Appended(id), Some(Applied::Repeated(_))) => format!("ok {id} (its first place; not appended again)"),
@@ -86,7 +84,7 @@ fn in_short(Response { request, answer, .. }: &Response<String>, applied: Option
     }
 }
 
-/// The list of a key in words. In the lab's log each string comes with the id of its entry.
+/// Formats the list stored under `key`. For the lab's log, each string is preceded by its entry id.
 pub fn list_text(store: &Store, key: &str) -> String {
     let strings: Vec<String> = match store.lists().get(key) {
         _ if key == LOG_KEY => store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect(),

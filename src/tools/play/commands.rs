@@ -1,4 +1,4 @@
-//! What each line of a story does in virtual time.
+//! Executes the instructions of a story in virtual time.
 
 use super::instruction::Instruction;
 use super::members::Direction;
@@ -8,7 +8,7 @@ use crate::types::{LOG_KEY, NodeId};
 
 impl VirtualCluster {
     pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
-        // Each message under way costs 1, because `MessageLog::record` looks at all of them after each line.
+        // Charge 1 per message in flight, because `MessageLog::record` scans all of them after each line.
         self.spend(STEP + self.under_way.len())?;
         match instruction {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
@@ -49,7 +49,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Cuts all links that are not open, and heals the others.
+    /// Heals the links for which `is_open` returns true, and cuts all others.
     pub fn leave_open(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
         let cut: Vec<Direction> =
             self.members().links().into_iter().filter(|(from, to)| !is_open(*from, *to)).collect();

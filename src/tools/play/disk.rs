@@ -1,4 +1,4 @@
-//! The nodes' disks, in memory: what is synced, and the snapshots.
+//! The in-memory disks of virtual nodes: synced records and snapshots.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ impl Snapshot {
         is_same.then_some(snapshot).ok_or_else(|| "a snapshot reads otherwise than it was written".to_string())
     }
 
-    /// Reads the text. The error says why it is not the snapshot that `meta` describes.
+    /// Parses the snapshot. Fails if the text is corrupt or does not match `meta`.
     pub fn read(&self) -> Result<Store, String> {
         let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|wrong| wrong.to_string())?;
         if meta == self.meta { Ok(store) } else { Err(format!("it is {meta:?}, announced was {:?}", self.meta)) }
@@ -29,7 +29,7 @@ impl Snapshot {
 }
 
 impl VirtualNode {
-    /// A node with an empty disk that does not run yet.
+    /// Creates a stopped node with an empty disk.
     pub fn new(config: Config) -> VirtualNode {
         let cluster = Cluster::of_size(config.size).unwrap_or_else(|why| unreachable!("{why}"));
         VirtualNode {
@@ -53,8 +53,9 @@ impl VirtualNode {
         }
     }
 
-    /// Writes a batch to the disk, with the snapshot that it `installs`; `None`: it installs none. A batch that begins
-    /// with [`Record::Base`] begins a new log file and repeats all that is still needed, so the old records go.
+    /// Writes a batch to the disk, together with the snapshot that it `installs`, if any. A batch that starts with
+    /// [`Record::Base`] starts a new log file and repeats all records that are still needed, so the old ones are
+    /// dropped.
     pub fn write(&mut self, records: Vec<Record>, installs: Option<SnapshotMeta>) -> Result<(), String> {
         let id = self.config.id;
         if matches!(records.first(), Some(Record::Base { .. })) {
@@ -70,14 +71,14 @@ impl VirtualNode {
         Ok(())
     }
 
-    /// The written snapshot replaces the state machine.
+    /// Replaces the state machine with the verified snapshot.
     pub fn install(&mut self, meta: SnapshotMeta) -> Result<(), String> {
         let written = self.installable.take().filter(|written| written.snapshot.meta == meta);
         self.store = written.ok_or_else(|| format!("{} installs what was not written", self.config.id))?.store;
         Ok(())
     }
 
-    /// Keeps a piece of a snapshot, as a node's thread for snapshots does, and reports what is stored.
+    /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the algorithm.
     pub fn store_chunk(&mut self, StoreChunk { meta, offset, data }: StoreChunk) -> Result<(), String> {
         if offset == 0 {
             self.received = Some(Snapshot { meta, text: String::new() });
@@ -104,14 +105,14 @@ impl VirtualNode {
         Ok(())
     }
 
-    /// A follower did not take the snapshot: if it is damaged, it is written again from memory.
+    /// Checks the snapshot after a follower has rejected it. If it is corrupt, schedules a rewrite from memory.
     pub fn check_snapshot(&mut self) {
         self.rewrites = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.read().is_err());
     }
 }
 
 impl VirtualCluster {
-    /// A snapshot replaces all that the node has committed: a new log file begins, and the files before it go.
+    /// Replaces the node's committed entries with a snapshot. This starts a new log file and drops the older ones.
     pub fn compact(&mut self, id: NodeId) -> Result<(), String> {
         let node = self.node(id);
         let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
@@ -129,7 +130,7 @@ impl VirtualCluster {
         self.input(id, vec![Input::SnapshotMade { meta }])
     }
 
-    /// Sends this piece of the snapshot, in whole characters.
+    /// Sends a snapshot chunk, shortened if necessary so that it ends at a character boundary.
     pub fn send_chunk(
         &mut self,
         id: NodeId,

@@ -1,7 +1,8 @@
-//! Finds the entries that have a story's strings, from the lines that its nodes print.
+//! Maps the strings of a story to log entries, using only the nodes' log output.
 //!
-//! A line can cover many entries and names only the first and the last. Which entries lie between them follows from the
-//! terms: all entries of a term come from its leader, and stand after the last one that it had when it was elected.
+//! A log line can cover a range of entries, but shows only the first and the last. The ids in between follow from the
+//! terms: all entries of a term come from its leader, and follow the last entry that this leader had when it was
+//! elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,41 +10,44 @@ use std::sync::Arc;
 use crate::event::{EntryText, Event, Fact, Source, Span};
 use crate::types::{Command, EntryId, Index, NodeId, Term};
 
+/// Tracks the entries that a story's writes have created.
 #[derive(Debug, Default)]
 pub struct Entries {
+    /// The story's writes, in request order.
     asked: Vec<Asked>,
-    /// The entry before the first one of each term.
+    /// For each term, the entry that precedes its first entry.
     before: BTreeMap<Term, EntryId>,
     /// The last entry of each node's log.
     last: BTreeMap<NodeId, EntryId>,
 }
 
-/// What the story has asked a node to write.
+/// A write that the story has sent to a node.
 #[derive(Debug)]
 struct Asked {
     node: NodeId,
     strings: Vec<Arc<str>>,
-    /// How a log line shows the entry.
+    /// The entry as a log line shows it.
     text: EntryText,
-    /// The id of its entry. `None`: the node has not appended it.
+    /// The id of the entry, or `None` if the node has not appended it.
     place: Option<EntryId>,
 }
 
-/// A string that a claim looks for.
+/// The entries that contain a string that a claim searches for.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
-    /// How log lines show the entries that have the string, if they show them in full.
+    /// Their texts, for those entries that log lines show in full.
     texts: Vec<&'a EntryText>,
-    /// The entries that have it: more than one if the string was appended more than once.
+    /// Their ids. There are several if the string was appended more than once.
     places: BTreeSet<EntryId>,
 }
 
 impl Entries {
-    /// The story asks a node to write this command, which has these strings.
+    /// Records that the story has sent `command`, which contains `strings`, to `node`.
     pub fn ask(&mut self, node: NodeId, command: &Command, strings: Vec<Arc<str>>) {
         self.asked.push(Asked { node, strings, text: EntryText::of(command), place: None });
     }
 
+    /// Updates the known entries from a logged event.
     pub fn learn(&mut self, event: &Event) {
         match &event.fact {
             Fact::Append { span, source } => {
@@ -69,6 +73,7 @@ impl Entries {
         }
     }
 
+    /// Finds the entries that contain `string`.
     pub fn seek(&self, string: &str) -> Sought<'_> {
         let mut sought = Sought::default();
         for asked in self.asked.iter().filter(|asked| asked.strings.iter().any(|one| **one == *string)) {
@@ -81,19 +86,19 @@ impl Entries {
         sought
     }
 
-    /// Does this line say something about an entry with the string?
+    /// Returns whether `event` covers one of the entries in `query`.
     pub fn has(&self, event: &Event, sought: &Sought) -> bool {
         if let Fact::Append { span, .. } | Fact::Commit { span } = &event.fact
             && let Span { first, last, closing: text @ (EntryText::Text(_) | EntryText::Words(_)), .. } = span
             && first == last
         {
-            // The text decides, not the id: nodes with a bug can have different entries with the same id.
+            // Compare texts, not ids: buggy nodes can have different entries with the same id.
             return sought.texts.contains(&text);
         }
         sought.places.iter().any(|id| self.is_about(event, *id))
     }
 
-    /// Does this line say something about the entry?
+    /// Returns whether `event` covers the entry `id`.
     pub fn is_about(&self, event: &Event, id: EntryId) -> bool {
         let (first, last) = match &event.fact {
             Fact::Append { span, .. } | Fact::Commit { span } => (span.first.index, span.last),
@@ -104,7 +109,7 @@ impl Entries {
         (first..=last.index).contains(&id.index) && self.at(id.index, last) == id
     }
 
-    /// The entry at this index in each log that has `last`.
+    /// Returns the id of the entry at `index` in any log that contains `last`.
     fn at(&self, index: Index, last: EntryId) -> EntryId {
         let mut term = last.term;
         while let Some(before) = self.before.get(&term).filter(|before| before.index >= index) {

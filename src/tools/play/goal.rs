@@ -1,38 +1,39 @@
-//! What a story wants from its reader: `goal 6 see 3: LEADER`. It is a claim that need not hold yet.
+//! Goals and scoring. A goal, such as `goal 6 see 3: LEADER`, is a claim that the player must make true.
 //!
-//! Several goals are reached one after the other. The lines before the first one cost no moves.
+//! Goals must be reached in order. Moves before the first goal are setup, and do not count.
 
 use std::fmt;
 use std::ops::Range;
 
 use super::claims::Claim;
 
-/// More goals would take too long to judge.
+/// The maximum number of goals in a story. More would take too long to check.
 pub const MAX_GOALS: usize = 5;
 
-/// A goal as the story has it.
 #[derive(Debug)]
 pub struct Goal {
     pub claim: Claim,
-    /// How many lines of the run come before it.
+    /// The number of output lines before the goal.
     pub line: usize,
-    /// The fewest moves with which a story can reach this goal and those before it. `None`: the story does not say.
+    /// The minimum number of moves to reach this goal and all earlier ones, if the story gives it.
     pub fewest: Option<u64>,
 }
 
-/// How far the reader has come. A move is a timer that fires, a message that arrives, a crash, a start, or a request of
-/// a client.
+/// The player's progress. A move is a timer firing, a message delivery, a crash, a restart, or a client request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Score {
     pub moves: u64,
-    /// The moves that it took to reach all goals; `None`: not all are reached.
+    /// The number of moves it took to reach all goals, or `None` if they have not all been reached.
     pub reached: Option<u64>,
+    /// The minimum number of moves, if the story gives it.
     pub fewest: Option<u64>,
 }
 
 impl Score {
-    /// `moves` has the number of moves before each line of the run, and at its end the number of all. The first `given`
-    /// moves came before the first goal. `holds`: does a claim hold if the run has only these lines?
+    /// Computes the score, or returns `None` if there are no goals.
+    ///
+    /// `moves` holds the move count at each line of the run, followed by the total. The first `setup_moves` were made
+    /// before the first goal. `holds` checks a claim against a range of lines.
     pub fn of(
         goals: &[Goal],
         given: usize,
@@ -42,9 +43,9 @@ impl Score {
         let fewest = goals.last()?.fewest;
         let all = moves.len() - 1;
         let end = goals.iter().try_fold(0, |reached, Goal { claim, line, .. }| {
-            // The judge needs the lines before the goal, too.
+            // A `judge:` claim also needs the lines before the goal.
             let from = if claim.asks_judge() { 0 } else { reached.max(*line) };
-            // A claim that holds once holds for ever, so a binary search finds the line that made it true.
+            // Once a claim holds it stays true, so a binary search finds the line that made it true.
             let (mut before, mut end) = (from, all);
             if !holds(claim, from..end) {
                 return None;
@@ -88,17 +89,17 @@ mod tests {
         let lab = "lab 3 pre-vote=off\n";
         for (text, reached, moves) in [
             ("goal 9 see 1: LEADER STATE\ntimer 1\ndeliver 1->2\ndeliver 2->1\ntimer 1", Some(3), 4),
-            // It is reached while the other messages still arrive.
+            // The goal is reached before `deliver` has delivered all messages.
             ("goal 9 see 1: LEADER STATE\ntimer 1\ndeliver", Some(4), 13),
             ("timer 1\ngoal 9 see 1: LEADER STATE\ndeliver 1->2\ndeliver 2->1", Some(2), 2),
             ("goal 9 see *: CANDIDATE\ntimer 1\ntimer 2", None, 2),
             ("goal 9 see *: CANDIDATE\ntimer 1\ntimer 2\ntimer 3\ntimer 3", Some(3), 4),
-            // What came before the goal does not count.
+            // Lines before the goal do not count.
             ("timer 1\ntimer 2\ngoal 9 see 1: CANDIDATE STATE", None, 0),
             // The first goal must be reached before the second one counts.
             ("goal see 2: CANDIDATE\ngoal 9 see 1: CANDIDATE\ntimer 1\ntimer 2", None, 2),
             ("goal see 2: CANDIDATE\ngoal 9 see 1: CANDIDATE\ntimer 2\ntimer 1", Some(2), 2),
-            // Two crashes, a start and a timer are 4 moves; `cut`, `heal` and `drop` are none.
+            // Two crashes, a restart and a timer are 4 moves. `cut`, `heal` and `drop` are not moves.
             ("goal 9 see 1: START\ncut 1->2\nheal\ncrash 1 2\nrestart 1\ntimer 3\ndrop 3->1", Some(3), 4),
             ("goal 9 see COMMIT \"x\"\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver", Some(17), 0),
         ] {

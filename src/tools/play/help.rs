@@ -1,17 +1,17 @@
-//! The help for the commands of a story. `client/docs/play.md` has the same table, and a test compares the two.
+//! Help texts for the story commands. `client/docs/play.md` has the same table, and a test compares the two.
 
 use Support::{Differs, Same, Unsupported};
 
 /// An example of a command, and what it does with each kind of node.
 pub struct CommandHelp {
     pub usage: &'static str,
-    /// `None`: virtual nodes do not have this command.
+    /// The description for virtual nodes, or `None` if they do not support the command.
     pub in_virtual_time: Option<&'static str>,
     pub with_processes: Support,
     pub with_student: Support,
 }
 
-/// What a command does with other nodes than the virtual ones.
+/// How a command behaves with real processes or a student's nodes, compared with virtual nodes.
 #[derive(Clone, Copy)]
 pub enum Support {
     /// The same as in virtual time.
@@ -20,11 +20,11 @@ pub enum Support {
     Unsupported,
 }
 
-/// The text of the manual for an unsupported command.
+/// The text that the manual shows for an unsupported command.
 pub const NEVER: &str = "not possible";
 
 impl CommandHelp {
-    /// What the command does with a student's nodes. `None`: they do not have it.
+    /// Returns the description for a student's nodes, or `None` if they do not support the command.
     pub fn for_student(&self) -> Option<&'static str> {
         match self.with_student {
             Same => self.in_virtual_time,

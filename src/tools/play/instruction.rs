@@ -1,4 +1,4 @@
-//! The lines of a story, as people write them.
+//! Parses the lines of a story into instructions.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -12,15 +12,16 @@ use crate::text::{Tokens, nearest, number, quote};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, NodeId, WriteKind};
 use crate::wire::fault::{MAX_ABSENCE, read_time};
 
-/// What a line of a story says. Virtual nodes, processes and a student's own nodes carry it out in different ways.
+/// One line of a story. Virtual nodes, real processes and a student's nodes each execute it in their own way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction<C = Claim> {
+    /// A comment for the reader (`#`).
     Words(String),
-    /// A question to the reader, and the possible answers. The first one is right.
+    /// A question for the reader (`?`) and its possible answers. The first answer is the correct one.
     Question(String, Vec<String>),
     Lab {
         size: u64,
-        /// `None`: the story does not say. Then the virtual cluster uses pre-vote.
+        /// `None` if the story does not specify it. The virtual cluster then enables pre-vote.
         pre_vote: Option<bool>,
         bug: Option<Bug>,
     },
@@ -30,38 +31,39 @@ pub enum Instruction<C = Claim> {
     Deliver(Messages),
     Drop(Messages),
     Duplicate(Messages),
-    /// A client asks for a string in the log, or for a change of a key.
+    /// A client appends a string to the log, or modifies a key.
     Write(NodeId, Command),
-    /// A client reads the list of this key; `None`: the lab's log.
+    /// A client reads the list of this key, or the lab's log if the key is `None`.
     Read(NodeId, Option<Arc<str>>),
     Crash(Vec<NodeId>),
     Restart(Vec<NodeId>),
     Snapshot(Vec<NodeId>),
     Cut(Vec<Direction>),
     Heal(Vec<Direction>),
-    /// These links are cut, and all others heal.
+    /// Cuts these links, and heals all others.
     Partition(Vec<Direction>),
     Claim(C),
-    /// What the reader must reach, and the fewest moves for it.
+    /// The minimum number of moves, if given, and the claim that the player must make true.
     Goal(Option<u64>, C),
-    /// Somebody asks the first node for its vote in this term, for the second one.
+    /// Sends a vote request. The fields are the voter, the term and the candidate.
     Vote(NodeId, u64, NodeId),
-    /// The story itself answers for this node.
+    /// Replaces this node with a stub that the story simulates.
     Play(NodeId, Manner),
 }
 
-/// How a node behaves that the story itself plays. It answers each heartbeat.
+/// The behaviour of a stub node (see [`Instruction::Play`]). A stub replies to every heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
+    /// Grants its vote.
     Votes,
-    /// It refuses its vote.
+    /// Denies its vote.
     Refuses,
-    /// It votes, and refuses each string.
+    /// Grants its vote, but rejects every string.
     Full,
 }
 
 impl<C: ReadClaim> Instruction<C> {
-    /// `strings` are those that the story has used until now.
+    /// Parses a line. `strings` lists the strings that the story has used so far.
     pub fn read(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
         if let Some(words) = line.strip_prefix('#') {
             return Ok(Instruction::Words(words.trim().to_string()));
@@ -70,7 +72,7 @@ impl<C: ReadClaim> Instruction<C> {
             let mut parts = words.split('|').map(|part| part.trim().to_string());
             return Ok(Instruction::Question(parts.next().unwrap_or_default(), parts.collect()));
         }
-        // Word processors write quotation marks like these.
+        // Accept the curly quotation marks that word processors insert.
         let straight = if line.contains('"') { line.to_string() } else { line.replace(['“', '”', '„'], "\"") };
         let (command, rest) = straight.split_once(char::is_whitespace).unwrap_or((&straight, ""));
         let words: Vec<&str> = rest
@@ -132,7 +134,7 @@ impl<C: ReadClaim> Instruction<C> {
 }
 
 impl<C> Instruction<C> {
-    /// What a client asks, in words: `append "SET 5"`, `put "pets" "cat"`, `read`.
+    /// Formats the client's request, such as `append "SET 5"`, `put "pets" "cat"` or `read`.
     pub fn request(&self) -> String {
         match self {
             Instruction::Write(_, Command::Append { text, .. }) => format!("append {}", quote(text)),
@@ -142,7 +144,7 @@ impl<C> Instruction<C> {
         }
     }
 
-    /// All strings in the client's request, the key included.
+    /// Returns all strings in the client's request, including the key.
     pub fn strings(&self) -> Vec<Arc<str>> {
         match self {
             Instruction::Write(_, Command::Append { text, .. }) | Instruction::Read(_, Some(text)) => {
@@ -156,7 +158,7 @@ impl<C> Instruction<C> {
     }
 }
 
-/// `vote 1 5 2`, `play 2 votes`
+/// Parses a command that only a student's nodes support: `vote 1 5 2` or `play 2 votes`.
 fn for_students<C>(command: &str, words: &[&str], members: Members) -> Result<Instruction<C>, String> {
     match *words {
         [node, term, candidate] if command == "vote" => {
@@ -171,7 +173,7 @@ fn for_students<C>(command: &str, words: &[&str], members: Members) -> Result<In
     }
 }
 
-/// `6 see 3: LEADER`, `see 3: LEADER`
+/// Parses the arguments of `goal`: `6 see 3: LEADER` or `see 3: LEADER`.
 fn goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, String> {
     let (fewest, claim) = text.split_once("see ").ok_or("expected a claim after goal, like: goal see 3: LEADER")?;
     let fewest = match fewest.trim() {
@@ -181,7 +183,7 @@ fn goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, St
     Ok(Instruction::Goal(fewest, C::read(false, claim, members, None)?))
 }
 
-/// `3`, `5 pre-vote=off`, `3 bug=1`
+/// Parses the arguments of `lab`: `3`, `5 pre-vote=off` or `3 bug=1`.
 fn lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
     let (size, settings) = words.split_first().ok_or("expected a number of nodes: lab 3")?;
     let size = size.parse().ok().filter(|size| (1..=MAX_CLUSTER_SIZE).contains(size));

@@ -1,4 +1,4 @@
-//! Does a run break a promise of Raft? `client verify` judges logs by the same [`Audit`].
+//! Checks a run for violations of Raft's properties, with the same [`Audit`] as `client verify`.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::text::nearest;
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 
-/// The promise with this short name.
+/// Looks up a property by its short name.
 pub fn promise(name: &str) -> Result<Property, String> {
     let all = || Property::ALL.into_iter();
     all().find(|promise| promise.short() == name).ok_or_else(|| {
@@ -21,7 +21,7 @@ pub fn promise(name: &str) -> Result<Property, String> {
     })
 }
 
-/// The first lines that break the promise, by their index in the run, and how they break it. `None`: nothing does.
+/// Returns the first violation of `property`, if any: the indexes of the lines involved, and an explanation.
 pub fn broken<'a>(promise: Property, run: impl Iterator<Item = (usize, &'a Event)>) -> Option<(Vec<usize>, String)> {
     let (places, events): (Vec<usize>, Vec<Arc<Event>>) =
         run.map(|(place, event)| (place, Arc::new(event.clone()))).unzip();

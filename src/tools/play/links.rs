@@ -1,4 +1,4 @@
-//! The links between nodes: messages under way as text, and what happens to them.
+//! The virtual network: sends, delivers, drops and duplicates messages, and cuts and heals links.
 
 use super::members::Direction;
 use super::network;
@@ -8,11 +8,11 @@ use crate::types::NodeId;
 use crate::types::message::{Body, Message};
 use crate::wire::peer;
 
-/// The most messages, and the most timers, that one command may cause. More would be a storm without an end.
+/// The maximum number of deliveries, and of timer firings, in one command. It stops endless message storms.
 pub const MAX_AT_ONCE: usize = 10_000;
 
 impl VirtualCluster {
-    /// Does a message on this link arrive? It is lost if the link is cut or the receiver is down.
+    /// Returns whether a message on `link` can be delivered: the link is not cut, and the receiver is up.
     pub fn is_open(&self, link: Direction) -> bool {
         !self.cut.contains(&link) && self.raft(link.1).is_some()
     }
@@ -42,7 +42,7 @@ impl VirtualCluster {
         self.input(link.1, vec![Input::Message { from: hello, message }])
     }
 
-    /// All messages arrive, and then those that they cause, until none is under way.
+    /// Delivers messages, including the new ones that this causes, until none is in flight.
     pub fn deliver_all(&mut self) -> Result<(), String> {
         for _ in 0..MAX_AT_ONCE {
             if self.under_way.is_empty() {
@@ -54,12 +54,12 @@ impl VirtualCluster {
         Err(format!("messages are still in flight after {MAX_AT_ONCE} deliveries"))
     }
 
-    /// Takes messages off their links.
+    /// Removes the selected messages from the network, and returns them.
     pub fn take(&mut self, links: &[Direction], place: Option<usize>) -> Result<Vec<Envelope>, String> {
         network::take(&mut self.under_way, links, place)
     }
 
-    /// The same messages arrive once more, after all others.
+    /// Queues a copy of each selected message, behind all other messages.
     pub fn duplicate(&mut self, links: &[Direction], place: Option<usize>) -> Result<(), String> {
         let chosen = network::select(&self.under_way, links, place)?;
         let originals: Vec<Envelope> =
@@ -72,7 +72,7 @@ impl VirtualCluster {
         self.spend(0)
     }
 
-    /// Nothing passes on these links any more. In an automatic cluster the messages under way there are lost, too.
+    /// Blocks `links`. In an automatic cluster, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
         let cut = |sent: &Envelope| links.contains(&sent.link);
         self.under_way.retain(|sent| !self.automatic || !cut(sent));
@@ -81,7 +81,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Messages pass on these links again.
+    /// Unblocks `links`.
     pub fn heal(&mut self, links: &[Direction]) {
         for (id, fault) in self.cut.heal(links) {
             self.log_fault(id, &fault);
@@ -89,8 +89,8 @@ impl VirtualCluster {
     }
 }
 
-/// A message as the run shows it: without `round=0`, which it has until the first read, and without the checksum; a
-/// piece of a snapshot only with its length; a long message with its beginning and its length.
+/// Shortens a message for display. Omits the checksum and `round=0` (the value until the first read), replaces the data
+/// of a snapshot chunk with its length, and truncates a long message.
 pub fn shortened(line: &str) -> String {
     let mut line = line.to_owned();
     match peer::decode(&line) {

@@ -1,4 +1,4 @@
-//! How a line of a story names nodes, links, messages and strings.
+//! Parses the arguments of story commands: nodes, links, messages and strings.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use crate::text::{Strings, TextError, Tokens, quote};
 use crate::types::NodeId;
 use crate::types::field::named_node;
 
-/// One direction between two nodes.
+/// A one-way link, as `(from, to)`.
 pub type Direction = (NodeId, NodeId);
 
-/// Names messages under way: all on these links, or only the one with this number on its link, counted from 1.
+/// Selects messages in flight: all on these links, or only the one at this 1-based position on its link.
 pub type Messages = (Vec<Direction>, Option<usize>);
 
-/// The nodes that a line can name: 1 to this number. Before `lab` there are none.
+/// The cluster size, against which node arguments are validated. It is 0 before the `lab` command.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Members(pub u64);
 
@@ -21,13 +21,13 @@ impl Members {
         (1..=self.0).map(NodeId).collect()
     }
 
-    /// All directions between two nodes.
+    /// Returns all one-way links between different nodes.
     pub fn links(self) -> Vec<Direction> {
         let pairs = self.all().into_iter().flat_map(|from| self.all().into_iter().map(move |to| (from, to)));
         pairs.filter(|(from, to)| from != to).collect()
     }
 
-    /// `2` or `node_2`
+    /// Parses a node: `2` or `node_2`.
     pub fn node(self, word: &str) -> Result<NodeId, String> {
         let id = named_node(word).filter(|id| id.0 <= self.0);
         id.ok_or_else(|| format!("expected a node, 1 to {}, got {word:?}", self.0))
@@ -38,6 +38,7 @@ impl Members {
         self.node(word)
     }
 
+    /// Parses one or more distinct nodes.
     pub fn some_nodes(self, words: &[&str]) -> Result<Vec<NodeId>, String> {
         if words.is_empty() {
             return Err("expected a node".to_string());
@@ -53,8 +54,8 @@ impl Members {
         Ok(nodes)
     }
 
-    /// The links between the parts `1 | 2 3`, or as `client partition` has them `1 2,3`. A node that is in no part is
-    /// alone.
+    /// Parses a partition, `1 | 2 3` or (as in `client partition`) `1 2,3`, and returns the links to cut. A node that
+    /// is in no group is isolated.
     pub fn apart(self, text: &str) -> Result<Vec<Direction>, String> {
         let nodes = |part: &str| {
             let words = part.split(|letter: char| letter.is_whitespace() || letter == ',');
@@ -82,7 +83,7 @@ impl Members {
         Ok(link)
     }
 
-    /// `1->2`, `*->2`, `1->*`
+    /// Parses one or more links: `1->2`, `*->2` or `1->*`.
     pub fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
         let mut links = Vec::new();
         for word in words {
@@ -98,7 +99,7 @@ impl Members {
         if links.is_empty() { Err("expected links like 1->2".to_string()) } else { Ok(links) }
     }
 
-    /// `1->2 *->3`: all messages under way on these links. `1->2.3`: only the third one from node 1 to node 2.
+    /// Parses a message selection: `1->2 *->3` selects all messages on these links, `1->2.3` only the third on `1->2`.
     pub fn messages(self, words: &[&str]) -> Result<Messages, String> {
         let [word] = words else { return Ok((self.some_links(words)?, None)) };
         let Some((link, place)) = word.split_once('.') else { return Ok((self.some_links(words)?, None)) };
@@ -107,7 +108,7 @@ impl Members {
         Ok((vec![self.link(link)?], Some(place)))
     }
 
-    /// `1 "SET 5"`: a node, and at least one string. A string of one word needs no quotation marks.
+    /// Parses a node and at least one string: `1 "SET 5"`. A one-word string needs no quotation marks.
     pub fn strings(self, rest: &str) -> Result<(NodeId, Vec<Arc<str>>), String> {
         let rest = rest.trim();
         let (node, text) = rest.split_once(char::is_whitespace).ok_or("expected a node and a string: 1 \"SET 5\"")?;
@@ -130,9 +131,9 @@ impl Members {
     }
 }
 
-/// Reads claims about one kind of nodes: those of this program, or a student's own.
+/// Parses claims for one kind of node: ours, or a student's.
 pub trait ReadClaim: Sized {
-    /// `strings` are those that the story has used until now; `None`: the claim may use any.
+    /// Parses a claim. `strings` lists the strings that the story has used so far, or is `None` to allow any string.
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 
@@ -140,7 +141,7 @@ pub fn in_words(wrong: TextError) -> String {
     wrong.to_string()
 }
 
-/// The words of a line, each with the `:` or `,` after it. A string in quotation marks is one word.
+/// Splits a line into words, keeping a trailing `:` or `,`. A quoted string is one word.
 pub fn words(line: &str) -> impl Iterator<Item = &str> + Clone {
     let mut strings = Strings::default();
     let is_gap = move |letter: char| !strings.step(letter) && letter.is_whitespace();

@@ -1,8 +1,8 @@
-//! A cluster that a story moves, message by message: nothing happens unless a line of the story does it.
+//! Play: a simulated cluster that is driven by a script, called a *story*, one message at a time.
 //!
-//! The nodes are the real algorithm, with the real store and the text of the wire, in virtual time. So the same story
-//! always gives the same run. Its lines are commands ([`COMMANDS`] has all of them), claims about the run, words for
-//! the reader, which begin with `#`, and questions, which begin with `?`:
+//! The nodes run the real algorithm, store and wire format in virtual time. Nothing happens unless a line of the story
+//! causes it, so a story always produces the same run. Each line is a command (see [`COMMANDS`]), a claim (an assertion
+//! about the run), a comment for the reader (`#`), or a question (`?`):
 //!
 //! ```
 //! let run = raft_lab::play::story(
@@ -18,10 +18,10 @@
 //! assert_eq!(run.broken(), Vec::<String>::new());
 //! ```
 //!
-//! A story is read once, as [`Instruction`]s (`instruction`, `members`, `claims`), and `client scenario` plays the same
-//! ones with processes. Here `commands` carries them out: `state` has the nodes and the messages between them, `turns`
-//! is the loop of each node, `links` moves the messages, by the rules of [`network`]. `tests/transcripts` drives the
-//! same cluster through corner cases, with commands of its own.
+//! `instruction`, `members` and `claims` parse a story into [`Instruction`]s, which `client scenario` can also run
+//! against real processes. In virtual time, `commands` executes them: `state` holds the nodes and the messages in
+//! flight, `node_loop` steps each node, and `links` delivers messages by the rules in [`network`]. `tests/transcripts`
+//! drives the same cluster through corner cases, with its own commands.
 
 pub(crate) mod bugs;
 mod claims;
@@ -69,59 +69,64 @@ use network::MessageLog;
 use starts::START;
 use state::{TraceItem, VirtualCluster};
 
+/// The maximum size of a story, in bytes.
 pub const MAX_STORY: usize = 64 * 1024;
 
-/// A story that was read.
+/// A parsed story.
 #[derive(Debug)]
 pub struct Story<C = Claim> {
     pub lines: Vec<Line<C>>,
-    /// The first line that cannot be read, and why: the rest of the text is not read. `None`: all lines were read.
+    /// The first parse error, if any. Parsing stops at that line.
     pub wrong: Option<String>,
 }
 
+/// A parsed, non-blank line of a story.
 #[derive(Debug)]
 pub struct Line<C = Claim> {
-    /// Its line number in the text, from 1.
+    /// The 1-based line number in the story's text.
     pub number: usize,
+    /// The text of the line, trimmed.
     pub words: String,
     pub says: Instruction<C>,
 }
 
-/// What a story did.
+/// The result of playing a story.
 #[derive(Debug, Default)]
 pub struct PlayedStory {
     pub lines: Vec<RunLine>,
     pub messages: Vec<InFlight>,
-    /// How far the reader has come, if the story has a goal.
+    /// The player's progress, if the story has a goal.
     pub score: Option<Score>,
-    /// Which line could not be read or played, and why. The run ends before it.
+    /// The error for the line that could not be parsed or executed, if any. The run stops before that line.
     pub wrong: Option<String>,
 }
 
+/// One line of a run's output.
 #[derive(Debug)]
 pub struct RunLine {
-    /// Which line of the story caused it, from 1. Blank lines do not count.
+    /// The 1-based number of the story line that produced this line, not counting blank lines.
     pub step: usize,
-    /// How many moves ([`Score`]) the story has made so far, those of this line included.
+    /// The number of moves (see [`Score`]) made so far, including those of this line.
     pub moves: usize,
     pub at: Duration,
     pub said: Said,
-    /// `TIME node_1 …`, `TIME web …` of a client, or `TIME story …`.
+    /// The formatted line: `TIME node_1 …` for a node, `TIME web …` for a client, or `TIME story …`.
     pub text: String,
 }
 
+/// The source and content of a [`RunLine`].
 #[derive(Debug)]
 pub enum Said {
-    /// A node logs this event. The `text` of the line ends with its [mark](crate::event::mark).
+    /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark).
     Node(Event),
-    /// A client asks (then `answer` is `None`), or hears the answer.
+    /// A client sent a request (`answer` is `None`), or received the reply.
     Client { request: String, answer: Option<ClientAnswer> },
-    /// The line of the story itself.
+    /// An echo of the story line.
     Story(String),
-    /// What the reader must reach. The fewest moves are not shown here: they are in the [`Score`].
+    /// A goal for the player, without its minimum number of moves, which is in the [`Score`].
     Goal(String),
-    /// A claim of the story. `finding` names lines by their index in [`PlayedStory::lines`]. `why` says why the claim
-    /// does not hold; `None`: it holds.
+    /// A checked claim. `finding` refers to lines by their index in [`PlayedStory::lines`]. `why` is the reason for the
+    /// failure, or `None` if the claim holds.
     Claim { words: String, finding: Finding, why: Option<String> },
 }
 
@@ -131,7 +136,7 @@ impl Story {
     }
 }
 
-/// Reads a story. `C` is the kind of its claims: a student's own node prints other lines than the nodes of this lab.
+/// Parses a story. The claim type `C` is generic because a student's node prints different lines than ours.
 pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
     let mut story = Story { lines: Vec::new(), wrong: None };
     if text.len() > MAX_STORY {
@@ -139,7 +144,7 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
         return story;
     }
     let (mut members, mut strings) = (Members::default(), Vec::new());
-    // The fewest moves of each goal so far; `None`: the story does not say.
+    // The minimum number of moves of each goal so far, if the story gives one.
     let mut goals: Vec<Option<u64>> = Vec::new();
     for (number, words) in (1..).zip(text.lines().map(str::trim)).filter(|(_, words)| !words.is_empty()) {
         let says = Instruction::read(words, members, &strings).and_then(|says| match says {
@@ -168,7 +173,7 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
 }
 
 impl<C> Line<C> {
-    /// An error message about this line.
+    /// Formats an error message that quotes this line.
     pub fn wrong(&self, why: &str) -> String {
         wrong(self.number, &self.words, why)
     }
@@ -190,7 +195,7 @@ pub fn story(text: &str) -> PlayedStory {
         let begins = cluster.now.max(START);
         let said = match &line.says {
             Instruction::Claim(claim) => {
-                // An eighth, because most lines have another topic than the claim and are skipped at once.
+                // Charge only an eighth: most lines have a different topic than the claim, and are skipped quickly.
                 cluster.work += claim.cost() * run.lines.len() / 8;
                 run.judge(claim, &line, &entries)
             }
@@ -237,13 +242,13 @@ pub fn story(text: &str) -> PlayedStory {
 }
 
 impl PlayedStory {
-    /// The claims that do not hold, each with its line and the reason.
+    /// Returns an error message, with line and reason, for each claim that does not hold.
     pub fn broken(&self) -> Vec<String> {
         let why = |line: &RunLine| if let Said::Claim { why, .. } = &line.said { why.clone() } else { None };
         self.lines.iter().filter_map(why).collect()
     }
 
-    /// The lines among these that a claim can be about: the index, the event and the text of each.
+    /// Returns the index, event and text of each line in the range that a claim can match.
     fn heard(&self, lines: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
         lines.filter_map(|at| match &self.lines[at] {
             RunLine { said: Said::Node(event), text, .. } => Some((at, Some(event), &**text)),
@@ -259,7 +264,7 @@ impl PlayedStory {
     }
 }
 
-/// The line of the run that shows this; `None`: a move has no line. The caller sets `step` and `moves`.
+/// Converts a trace item to an output line, or returns `None` for a move. The caller sets `step` and `moves`.
 fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<RunLine> {
     let line = |at, text, said| Some(RunLine { step: 0, moves: 0, at, said, text });
     match item {

@@ -1,5 +1,5 @@
-//! The rules of a story's network: which messages a command selects, which links are cut, and when each message was
-//! sent and delivered. The virtual cluster and a student's nodes both use them, with their own type of message.
+//! The network model of a story: selects messages for a command, tracks cut links, and records when each message was
+//! sent and delivered. The virtual cluster and a student's nodes share it, each with its own message type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use super::members::Direction;
 use crate::types::NodeId;
 use crate::wire::fault::{Fault, Way};
 
-/// A message that was sent, and is neither delivered nor lost.
+/// A message in flight: sent, but neither delivered nor dropped.
 pub trait Pending {
-    /// Unique within a story.
+    /// Returns an id that is unique within the story.
     fn id(&self) -> u64;
     fn link(&self) -> Direction;
 }
 
-/// The ids of the messages on these links. With a `place`, only the id of the message in this place, counted from 1.
+/// Returns the ids of the messages on `links`, or only of the one at the given 1-based `position` among them.
 pub fn select(pending: &[impl Pending], links: &[Direction], place: Option<usize>) -> Result<BTreeSet<u64>, String> {
     let on_links = pending.iter().filter(|message| links.contains(&message.link())).map(Pending::id);
     let selected: BTreeSet<u64> = match place {
@@ -24,13 +24,13 @@ pub fn select(pending: &[impl Pending], links: &[Direction], place: Option<usize
     if selected.is_empty() { Err("no such message is in flight".to_string()) } else { Ok(selected) }
 }
 
-/// Removes the messages that [`select`] finds, and returns them in the order in which they were sent.
+/// Removes the messages that [`select`] finds, and returns them in send order.
 pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], place: Option<usize>) -> Result<Vec<M>, String> {
     let selected = select(pending, links, place)?;
     Ok(pending.extract_if(.., |message| selected.contains(&message.id())).collect())
 }
 
-/// The links that are cut. Each change returns the faults that the nodes must log for it.
+/// The set of cut links. Each update returns the faults that the nodes must log for it.
 #[derive(Debug, Default)]
 pub struct Cuts(BTreeSet<Direction>);
 
@@ -49,7 +49,7 @@ impl Cuts {
         peers.into_iter().map(|(node, peers)| (node, Fault::Cut { way: Way::To, peers })).collect()
     }
 
-    /// The fault `heal` ends all cuts of a node. So the cuts of that node that remain are logged again after it.
+    /// Heals `links`. The fault `heal` clears all cuts of a node, so its remaining cuts are returned again after it.
     #[must_use]
     pub fn heal(&mut self, links: &[Direction]) -> Vec<(NodeId, Fault)> {
         let healed: BTreeSet<NodeId> = links.iter().filter(|link| self.0.remove(link)).map(|link| link.0).collect();
@@ -58,29 +58,29 @@ impl Cuts {
     }
 }
 
-/// A message that was under way between two lines of the story.
+/// A record of a message that was in flight between two lines of the story.
 #[derive(Debug)]
 pub struct InFlight {
     pub from: NodeId,
     pub to: NodeId,
-    /// As on the wire. Long ones are cut.
+    /// The message in wire format, truncated if it is long.
     pub text: String,
-    /// The line of the story in which it was sent, and the line in which it arrived or was lost, both as in
-    /// [`RunLine::step`](super::RunLine::step). `gone` is `None` if it is still under way at the end.
+    /// The story line that sent the message, numbered like [`RunLine::step`](super::RunLine::step).
     pub sent: usize,
+    /// The story line that delivered or dropped it, or `None` if it is still in flight at the end.
     pub gone: Option<usize>,
 }
 
-/// Records when each message of a story appears and disappears.
+/// Records when each message of a story enters and leaves the network.
 #[derive(Debug, Default)]
 pub struct MessageLog {
     pub messages: Vec<InFlight>,
-    /// The index in `messages` of each pending message, by its id.
+    /// Maps the id of each pending message to its index in `messages`.
     pending: BTreeMap<u64, usize>,
 }
 
 impl MessageLog {
-    /// Records the messages that are pending after line `step` of the story. `text` describes a new one.
+    /// Records the messages that are pending after story line `step`. `text` formats each new message.
     pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut text: impl FnMut(&M) -> String) {
         let mut gone = std::mem::take(&mut self.pending);
         for message in pending {

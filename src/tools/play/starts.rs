@@ -1,4 +1,4 @@
-//! How nodes start, connect, and die.
+//! Starts, connects, crashes and restarts virtual nodes.
 
 use std::time::Duration;
 
@@ -15,14 +15,15 @@ use crate::text::random::Random;
 use crate::types::{Disk, DiskId, EntryId, Hello, NodeId};
 use crate::wire::fault::Fault;
 
-/// The time of day when an automatic cluster starts, and how long a step of a node takes.
+/// The time of day at which an automatic cluster starts.
 pub const START: Duration = Duration::from_millis(26_892_417);
+/// The virtual time that one step of a node takes.
 const PACE: Duration = Duration::from_micros(700);
 
 impl VirtualCluster {
-    /// The cluster of a story: all nodes start, and connect.
+    /// Creates the cluster for a story, with all nodes started and connected.
     pub fn automatic(size: u64, pre_vote: bool, bug: Option<Bug>, disk_seed: u64) -> Result<VirtualCluster, String> {
-        // Each entry has a message of its own, as in the paper's figures.
+        // Send one entry per message, as in the paper's figures.
         let window = Window { entries: 1, ..Window::default() };
         let mut cluster = VirtualCluster {
             automatic: true,
@@ -81,7 +82,7 @@ impl VirtualCluster {
         self.handle(id, ready)
     }
 
-    /// It starts from its disk, and connects to those that it can reach.
+    /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
         self.trace.push(TraceItem::Moved);
         self.start(id)?;
@@ -89,8 +90,8 @@ impl VirtualCluster {
         self.neighbours(id).into_iter().try_for_each(|link| self.connect(link))
     }
 
-    /// It dies. Of a batch that is written and not synced, the first `kept` records survive; a batch that begins a new
-    /// file survives whole or not at all.
+    /// Crashes a node. Only the first `surviving_records` of an unsynced batch reach the disk. A batch that installs a
+    /// snapshot survives completely or not at all.
     pub fn crash(&mut self, id: NodeId, kept: usize) -> Result<(), String> {
         if self.raft(id).is_none() {
             return Err(format!("{id} is already down"));
@@ -114,7 +115,7 @@ impl VirtualCluster {
         neighbours.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.lose(link))
     }
 
-    /// The links without a cut between this node and others that run. Empty if connections are made by hand.
+    /// Returns the uncut links between `id` and other running nodes. Empty unless the cluster is automatic.
     fn neighbours(&self, id: NodeId) -> Vec<Direction> {
         let runs = |node| self.raft(node).is_some();
         let whole = |link: &Direction| runs(link.0) && runs(link.1) && !self.cut.contains(link);
@@ -122,7 +123,7 @@ impl VirtualCluster {
         links.filter(|link| self.automatic && whole(link)).collect()
     }
 
-    /// The node and the nodes that it can reach open connections, and their hellos name their disks.
+    /// Exchanges hellos, which carry the disk ids, between `id` and each reachable peer.
     fn meet(&mut self, id: NodeId) -> Result<(), String> {
         for peer in self.ids() {
             let apart = self.cut.contains(&(id, peer)) || self.cut.contains(&(peer, id));
@@ -137,7 +138,7 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// The node's hello when it connects. It follows from what is on its disk.
+    /// Builds the node's hello from the state on its disk.
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
         let known = synced.identity.disks.get(&id).filter(|known| known.id == config.disk);
@@ -151,7 +152,7 @@ impl VirtualCluster {
         self.input(link.0, vec![connected])
     }
 
-    /// A connection breaks: the messages under way on it are lost.
+    /// Closes a connection, and drops the messages in flight on it.
     pub fn lose(&mut self, link: Direction) -> Result<(), String> {
         self.under_way.retain(|sent| sent.link != link);
         let lost = Input::Peer { peer: link.1, state: PeerState::Lost, why: Reason::Closed };

@@ -1,4 +1,4 @@
-//! The state of a virtual cluster: nodes, each with its disk, and the messages between them.
+//! The state of a virtual cluster: its nodes, their disks, and the messages in flight.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,15 +14,15 @@ use crate::requests::Requests;
 use crate::store::Store;
 use crate::types::{EntryId, Hello, NodeId, Persistent, SnapshotMeta};
 
-/// A message under way, with its sender and its receiver.
+/// A message in flight, with its sender and receiver.
 #[derive(Clone, Debug)]
 pub struct Envelope {
-    /// Unique: a copy of the message has an id of its own.
+    /// A unique id. A duplicated message gets a new one.
     pub id: u64,
     pub link: Direction,
-    /// The hello of the sender.
+    /// The sender's hello.
     pub hello: Hello,
-    /// The message as on the wire.
+    /// The message in wire format.
     pub line: String,
 }
 
@@ -36,33 +36,34 @@ impl Pending for Envelope {
     }
 }
 
-/// What a client hears.
+/// The reply that a client receives.
 #[derive(Debug)]
 pub struct ClientAnswer {
+    /// The text of the reply.
     pub words: String,
-    /// The id of the entry that has its string; `None`: no string was appended.
+    /// The id of the entry that contains the client's string, or `None` if nothing was appended.
     pub place: Option<EntryId>,
 }
 
-/// One thing that happened in a run and that people see.
+/// An observable event of a run.
 #[derive(Debug)]
 pub enum TraceItem {
-    /// The story made a move: see [`Score`](super::Score).
+    /// The story made a move (see [`Score`](super::Score)).
     Moved,
-    /// A node logs this event, as this line.
+    /// A node logged this event, formatted as this line.
     Logged(Event, String),
-    /// A client asks, or hears the answer to its request.
+    /// A client sent a request (`answer` is `None`), or received the reply.
     Client { at: Duration, request: String, answer: Option<ClientAnswer> },
 }
 
-/// A snapshot, or its stored part.
+/// A serialized snapshot, which may be incomplete.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub meta: SnapshotMeta,
     pub text: String,
 }
 
-/// A snapshot that is whole and verified.
+/// A completely received snapshot, and the state parsed from it.
 #[derive(Debug)]
 pub struct Installable {
     pub snapshot: Snapshot,
@@ -72,48 +73,48 @@ pub struct Installable {
 #[derive(Debug)]
 pub struct VirtualNode {
     pub config: Config,
-    /// `None` while it is down.
+    /// `None` while the node is down.
     pub raft: Option<Raft>,
     pub store: Store,
-    /// The requests that wait for an answer. The words of a request in the run identify its client.
+    /// The pending client requests. Each client is identified by the label of its request.
     pub requests: Requests<String>,
     /// The synced content of the disk.
     pub synced: Persistent,
-    /// The snapshot that replaces the beginning of the log on disk.
+    /// The snapshot on disk, which replaces a prefix of the log.
     pub snapshot: Option<Snapshot>,
-    /// The stored pieces of a leader's snapshot.
+    /// The chunks of a leader's snapshot received so far.
     pub received: Option<Snapshot>,
-    /// A snapshot that has arrived whole, and its content.
+    /// A received snapshot that is ready to be installed.
     pub installable: Option<Installable>,
-    /// The snapshot is damaged: a new one is written from memory.
+    /// Set if the snapshot is corrupt and must be rewritten from memory.
     pub rewrites: bool,
-    /// What the snapshot thread has stored and the algorithm does not know yet. With `stores_slowly` a command of a
-    /// transcript hands it over.
+    /// Results of the snapshot thread that have not been passed to the algorithm yet.
     pub stored: Vec<Input>,
+    /// If set, `chunk_results` are held back until a transcript command releases them.
     pub stores_slowly: bool,
-    /// A batch that a slow disk has not synced yet, with the effects that wait for it. `finish` syncs it.
+    /// A batch that a slow disk has not synced yet, with the effects that depend on it. See `finish_sync`.
     pub writing: Option<Unsynced>,
     pub slow_disk: bool,
-    /// Inputs that came since the last step. The next one takes them as one batch.
+    /// Inputs queued since the last step. The next step handles them as one batch.
     pub inbox: Vec<Input>,
     pub election_deadline: Duration,
     pub next_heartbeat: Option<Duration>,
-    /// How many election timeouts it has drawn.
+    /// The number of election timeouts chosen so far, which determines the next one.
     pub draws: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct VirtualCluster {
     pub now: Duration,
-    /// How long a step of a node takes.
+    /// The virtual time that one step of a node takes.
     pub pace: Duration,
-    /// Connections open and break by themselves, faults are logged, and there are limits. The command `lab` starts such
-    /// a cluster. In most transcripts it is off, and their commands do all that by hand.
+    /// If set, connections open and close automatically, faults are logged, and limits are enforced. The command `lab`
+    /// sets it. Most transcripts leave it off and use explicit commands instead.
     pub automatic: bool,
     /// The bug that all nodes have.
     pub bug: Option<Bug>,
-    /// Decides the ids of the disks in an automatic cluster. Each story has its own, because `client verify` takes
-    /// lines with the same disks for one run.
+    /// The seed for the disk ids in an automatic cluster. It differs between stories, because `client verify` treats
+    /// lines with the same disk ids as one run.
     pub disk_seed: u64,
     pub window: Window,
     pub nodes: BTreeMap<NodeId, VirtualNode>,
@@ -121,14 +122,14 @@ pub struct VirtualCluster {
     pub cut: Cuts,
     /// The id of the next message.
     pub next_id: u64,
-    /// What the story has cost so far; `turns` has the unit and the limit.
+    /// The cost of the story so far. `node_loop` defines the unit and the limit.
     pub work: usize,
-    /// What has happened since the caller last emptied this list.
+    /// The events since the caller last drained this list.
     pub trace: Vec<TraceItem>,
 }
 
 impl VirtualCluster {
-    /// The node with this id, which must be one of [`VirtualCluster::ids`].
+    /// Returns the node `id`, which must be one of [`VirtualCluster::ids`].
     pub fn node(&mut self, id: NodeId) -> &mut VirtualNode {
         self.nodes.get_mut(&id).unwrap_or_else(|| unreachable!("{id} is not in this cluster"))
     }

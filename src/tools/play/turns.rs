@@ -1,7 +1,8 @@
-//! The loop of each node, as `node/raft_loop` has it, and its timers.
+//! The event loop and timers of a virtual node, modelled on `node/raft_loop`.
 //!
-//! An `input` waits while the disk writes. A `turn` gives all waiting inputs to the algorithm. `handle` sends what may
-//! overtake the disk, and `finish` does the rest once the batch is on disk. Then comes the next turn.
+//! `input` queues inputs, and `step` passes them to the algorithm once the disk is idle. `handle_ready` sends the
+//! messages that need not wait for the disk. After the sync, `finish_sync` executes the remaining effects and starts
+//! the next step.
 
 use std::time::Duration;
 
@@ -11,11 +12,11 @@ use crate::event::Event;
 use crate::raft::ready::{Effect, HeartbeatTimer, Input, Ready, Unsynced};
 use crate::types::{NodeId, Role};
 
-/// The most that a story may cost, because strangers write stories. Each byte of a message, a line or an answer costs
-/// 1, and each step [`STEP`].
+/// The work budget of a story, needed because stories are untrusted input. Each byte of a message, log line or reply
+/// costs 1, and each step costs [`STEP_COST`].
 const MAX_WORK: usize = 2 << 20;
 pub const STEP: usize = 100;
-/// The most messages under way.
+/// The maximum number of messages in flight.
 const MAX_UNDER_WAY: usize = 1000;
 
 impl VirtualCluster {
@@ -28,7 +29,7 @@ impl VirtualCluster {
         self.turn(id)
     }
 
-    /// Gives all waiting inputs to the algorithm in one step. While the disk writes, they go on waiting.
+    /// Passes all queued inputs to the algorithm in one step. Does nothing while a sync is pending.
     fn turn(&mut self, id: NodeId) -> Result<(), String> {
         let now = self.now + self.pace;
         let node = self.node(id);
@@ -41,6 +42,7 @@ impl VirtualCluster {
         self.handle(id, ready)
     }
 
+    /// Adds `work` to the story's cost. Fails if an automatic cluster exceeds its work budget or message limit.
     pub fn spend(&mut self, work: usize) -> Result<(), String> {
         self.work += work;
         match self.automatic {
@@ -55,7 +57,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Carries out a `Ready` in its order.
+    /// Sends the messages that need not wait for the disk, then syncs the batch. A slow disk leaves it pending.
     pub fn handle(&mut self, id: NodeId, ready: Ready) -> Result<(), String> {
         let (overtaking, unsynced) = ready.begin();
         overtaking.into_iter().for_each(|(to, message)| self.send(id, to, &message));
@@ -67,7 +69,7 @@ impl VirtualCluster {
         self.finish(id, unsynced)
     }
 
-    /// The batch is on disk: now all the rest follows.
+    /// Syncs the batch, executes the effects that depend on it, and runs the next step.
     pub fn finish(&mut self, id: NodeId, unsynced: Unsynced) -> Result<(), String> {
         if let Some(batch) = unsynced.batch() {
             self.node(id).write(batch.records.clone(), batch.installs)?;
@@ -98,7 +100,7 @@ impl VirtualCluster {
             Effect::Apply(committed) => self.apply(id, committed),
             Effect::Serve(token) => self.serve(id, token),
             Effect::Election(timer) => {
-                // The timeouts are spread evenly over their range, and are the same in every run.
+                // Spread the timeouts evenly over their range, but deterministically.
                 let part = (id.0 * 5 + node.draws * 3) % 8;
                 node.draws += 1;
                 node.election_deadline = now + timer.min + (timer.max - timer.min) * part as u32 / 8;
@@ -120,20 +122,19 @@ impl VirtualCluster {
 
     // ---- timers --------------------------------------------------------------------------------
 
-    /// The timers of this node, if it runs, and when each is due. A leader's heartbeat comes first.
+    /// Returns the node's timers and their deadlines, the heartbeat first. Empty if the node is down.
     fn timers(&self, id: NodeId) -> impl Iterator<Item = (Duration, NodeId, Input)> {
         let node = self.nodes.get(&id).filter(|node| node.raft.is_some());
         let heartbeat = node.and_then(|node| node.next_heartbeat).map(|at| (at, id, Input::HeartbeatDue));
         heartbeat.into_iter().chain(node.map(|node| (node.election_deadline, id, Input::ElectionTimeout)))
     }
 
-    /// Moves the time on to `at`, and fires this timer.
+    /// Advances the clock to `at`, and fires `timer`.
     fn fire(&mut self, id: NodeId, at: Duration, timer: Input) -> Result<(), String> {
         self.now = self.now.max(at);
         let now = self.now;
         let node = self.node(id);
-        // A leader's election timer serves check-quorum (thesis §6.2). That is off without pre-vote, and the timer does
-        // nothing.
+        // A leader uses its election timer only for check-quorum (thesis §6.2), which is disabled without pre-vote.
         let leads = node.raft.as_ref().is_some_and(|raft| raft.role() == Role::Leader);
         let is_idle = leads && !node.config.pre_vote && matches!(timer, Input::ElectionTimeout);
         match timer {
@@ -144,13 +145,13 @@ impl VirtualCluster {
         self.input(id, vec![timer])
     }
 
-    /// Time passes until the timer of this node fires; no other timer does.
+    /// Advances the clock to this node's timer, and fires it. No other timer fires.
     pub fn timer(&mut self, id: NodeId) -> Result<(), String> {
         let (at, id, timer) = self.timers(id).next().ok_or_else(|| format!("{id} is down"))?;
         self.fire(id, at, timer)
     }
 
-    /// All timers run for this time, and messages take no time.
+    /// Runs the cluster for `time`, firing all timers and delivering messages instantly.
     pub fn run(&mut self, time: Duration) -> Result<(), String> {
         let end = self.now + time;
         self.deliver_all()?;

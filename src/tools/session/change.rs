@@ -1,4 +1,4 @@
-//! A change as a user asks for it, before it has a session and a number.
+//! A write as the user requests it, before it is assigned a session and a sequence number.
 
 use std::sync::Arc;
 
@@ -6,23 +6,23 @@ use crate::text::push_quoted;
 use crate::types::{KeyWrite, Session, WriteKind};
 use crate::wire::client::Request;
 
-/// A change that the cluster must make once.
+/// A write that the cluster must apply exactly once.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Append a string to the lab's log.
+    /// Appends a string to the lab's log.
     Append(Arc<str>),
-    /// Change the list of a key.
+    /// Modifies the list of a key.
     Write(Arc<KeyWrite>),
 }
 
 impl Change {
-    /// Puts these strings into the list of the key, or appends them to it.
+    /// Creates a write that replaces the list of `key` with `values`, or appends them to it, depending on `kind`.
     pub fn write<'a>(kind: WriteKind, key: &str, values: impl IntoIterator<Item = &'a str>) -> Change {
         let values = values.into_iter().map(Arc::from).collect();
         Change::Write(Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }))
     }
 
-    /// The change as in the nodes' logs: `"SET 5"`, or `put "a" "cat" "dog"`.
+    /// Appends the change to `out`, formatted as in the nodes' log output: `"SET 5"` or `put "a" "cat" "dog"`.
     pub fn push(&self, out: &mut String) {
         match self {
             Change::Append(text) => push_quoted(out, text),
@@ -34,7 +34,7 @@ impl Change {
         }
     }
 
-    /// An error if a node would refuse it, and why.
+    /// Returns an error if a node would reject the request as invalid.
     pub fn check(&self) -> Result<(), String> {
         let mut line = String::new();
         self.request(None).encode(&mut line);

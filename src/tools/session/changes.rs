@@ -1,11 +1,11 @@
-//! Changes that must happen exactly once: strings for the log, lists of keys.
+//! Exactly-once writes, to the log or to keys.
 //!
-//! The client opens a session, and numbers its requests (thesis §6.3). On each new connection it sends all unanswered
-//! changes again, in order and with the same numbers. The store applies each number once, and answers a repeated one
-//! from memory.
+//! The client opens a session and numbers its requests (thesis §6.3). On each new connection it resends all unanswered
+//! changes, in order and with the same sequence numbers. The store applies each number once, and answers a duplicate
+//! from its reply cache.
 //!
-//! The store may refuse the session: it has evicted it, or the cluster's data was restored from a backup or replaced.
-//! No retry can fix that. The client opens a new session only if no unanswered change can have been applied, and the
+//! The store rejects a session if it has evicted it, or if the cluster's data was replaced or restored from a backup.
+//! Retrying cannot fix that. The client opens a new session only if no unanswered change can have been applied, and the
 //! cluster still has the last committed one. Kafka's idempotent producer has the same two conditions (KIP-360).
 
 use std::collections::VecDeque;
@@ -16,63 +16,64 @@ use super::question::{Page, Question, string};
 use crate::types::{ClientId, EntryId, LOG_KEY, MAX_NUMBER, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-/// The most unanswered changes of a session. The store keeps more answers than this (`SESSION_ANSWERS`), so it can
-/// answer every repeated request from memory.
+/// The maximum number of unanswered changes in a session. The store caches more replies than this (`SESSION_ANSWERS`),
+/// so it can answer every duplicate.
 pub const WINDOW: usize = 64;
 
 const EXPIRED: &str = "the session had expired";
 
-/// The changes of one session that have no answer yet.
+/// The unanswered changes of one session.
 #[derive(Default)]
 pub struct Changes {
-    /// The session and the sequence number of the oldest unanswered change. `None`: no session is open yet.
+    /// The session and the sequence number of the oldest unanswered change, or `None` if no session is open yet.
     next: Option<Session>,
     pending: VecDeque<Pending>,
-    /// How many requests on the present connection have no answer yet.
+    /// The number of unanswered requests on the current connection.
     in_flight: usize,
-    /// An earlier program may have sent the numbers below this one.
+    /// An earlier client process may have sent the sequence numbers below this one.
     sent_earlier: u64,
-    /// The changes do not depend on each other, so it does not matter whether the earlier ones still exist.
+    /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
     /// The last committed change, if the next one depends on it.
     last: Option<(EntryId, Change)>,
-    /// The read that looks for `last`. No change is sent before its answer.
+    /// A read that checks whether the cluster still has `last`. No change is sent until it completes.
     check: Option<Question>,
     has_lost: bool,
 }
 
 struct Pending {
     change: Change,
-    /// How many copies of it may get into a log: all that were sent, except those that a node has refused.
+    /// The number of copies that may reach a log: those sent, minus those that a node has rejected.
     copies: u32,
 }
 
 /// A change that a majority of the nodes has on disk.
 pub struct CommittedChange {
-    /// The id of its entry; `None`: the store has forgotten it.
+    /// The id of the entry, or `None` if the store no longer remembers it.
     pub id: Option<EntryId>,
     pub change: Change,
 }
 
-/// What has happened to the session, or to its first change.
+/// The outcome of opening the session, or of its oldest pending change.
 pub enum Outcome {
     SessionOpened(ClientId),
     Committed(CommittedChange),
-    /// The store has refused it, because a list is full. The node's words say which.
+    /// The store rejected the change because a list is full. The node's message identifies the list.
     Full(Change, String),
-    /// It was sent before, and the cluster has forgotten the session since. So nobody knows whether it was applied. Or
-    /// the cluster has lost a change before it. The words say which.
+    /// Either the session expired after the change was sent, so it is unknown whether it was applied, or the cluster
+    /// has lost an earlier change. The message says which.
     SessionExpired(Change, String),
 }
 
 impl Changes {
-    /// Goes on in an existing session, with this number. An earlier program may have sent any of the changes.
+    /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
         Changes { next: Some(next), sent_earlier: u64::MAX, ..Changes::default() }
     }
 
-    /// The same, if the store expects this number. The last changes before it are sent again: the earlier program may
-    /// not have seen their answers. Also returns how many changes of the session the caller must leave out.
+    /// Resumes a session in which the store expects the sequence number `expected`. The last [`WINDOW`] changes before
+    /// it are resent, because the earlier process may have missed their replies. Also returns the number of changes
+    /// that the caller must skip.
     #[doc(hidden)]
     pub fn resume_before(Session { client, seq: expected }: Session) -> (Changes, u64) {
         let done = expected.saturating_sub(1 + WINDOW as u64);
@@ -80,25 +81,25 @@ impl Changes {
         (Changes { sent_earlier, ..Changes::resume(Session { client, seq: done + 1 }) }, done)
     }
 
-    /// For changes of different users, which only share a session.
+    /// Creates a session for unrelated changes, such as those of different users.
     #[doc(hidden)]
     pub fn independent() -> Changes {
         Changes { are_independent: true, ..Changes::default() }
     }
 
-    /// Takes one more change. There is room for [`WINDOW`] at a time.
+    /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
         let was_sent = self.next.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.sent_earlier);
         self.pending.push_back(Pending { change, copies: was_sent.into() });
     }
 
-    /// Has the cluster lost a committed change?
+    /// Returns whether the cluster has lost a committed change.
     #[doc(hidden)]
     pub fn has_lost(&self) -> bool {
         self.has_lost
     }
 
-    /// How many changes have no answer yet.
+    /// Returns the number of unanswered changes.
     pub fn waiting(&self) -> usize {
         self.pending.len()
     }
@@ -107,19 +108,19 @@ impl Changes {
         self.pending.front().map(|pending| &pending.change)
     }
 
-    /// How many of the unanswered changes a node may have taken into its log.
+    /// Returns the number of unanswered changes that a node may have appended to its log.
     pub fn taken(&self) -> usize {
         self.pending.iter().filter(|pending| pending.copies > 0).count()
     }
 
-    /// The first change has its final answer.
+    /// Removes the oldest pending change after its final reply, and returns its outcome.
     fn answered(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
         self.next.iter_mut().for_each(|next| next.seq += 1);
         self.in_flight -= 1;
         self.pending.pop_front().map_or(Heard::More, |first| Heard::Done(outcome(first.change)))
     }
 
-    /// The cluster has lost a committed change, so `first` must not follow it.
+    /// Fails `first` because the cluster has lost a committed change that precedes it.
     fn lost(&mut self, first: Change) -> Heard<Outcome> {
         self.has_lost = true;
         let last = self.last.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
@@ -127,7 +128,7 @@ impl Changes {
     }
 }
 
-/// The linearizable read that shows whether the cluster still has this change.
+/// Builds the linearizable read that checks whether the cluster still has this change.
 fn look_for((id, change): &(EntryId, Change)) -> Question {
     Question::page(match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
@@ -137,7 +138,7 @@ fn look_for((id, change): &(EntryId, Change)) -> Question {
     })
 }
 
-/// Does the answer to that read show it? A key only shows which entry has changed it last.
+/// Returns whether the reply to that check shows the change. For a key, only its last modifying entry is known.
 fn is_found((id, change): &(EntryId, Change), page: &Page) -> bool {
     let text = match change {
         Change::Append(text) => Some(text),
@@ -159,7 +160,7 @@ impl Exchange for Changes {
 
     fn reconnected(&mut self) {
         self.in_flight = 0;
-        // Once a session has committed a change, its numbers show a loss. A new session shows nothing.
+        // Once a session has committed a change, a gap in its numbers reveals a loss. A new session needs a check.
         let is_new = self.next.is_none_or(|next| next.seq == 1);
         self.check = self.last.as_ref().filter(|_| is_new).map(look_for);
     }
@@ -207,27 +208,27 @@ impl Exchange for Changes {
                 self.last = (!self.are_independent).then_some((id, change));
                 self.answered(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
             }
-            // It was applied long ago, and the store has forgotten in which entry.
+            // The change was applied so long ago that the store no longer remembers the entry.
             Answer::Error { code: ErrorCode::SessionForgotten, .. } => {
                 self.answered(|change| Outcome::Committed(CommittedChange { id: None, change }))
             }
-            // The answer to this number will always be the same, so it is no use to try again.
+            // This sequence number will always get the same reply, so retrying is pointless.
             Answer::Error { code: ErrorCode::Full, text } => self.answered(|change| Outcome::Full(change, text)),
-            // All earlier numbers were committed, so the store has lost them. It applies no copy of a later one.
+            // All earlier numbers were committed, so the store has lost them. It will not apply any later change.
             Answer::Error { code: ErrorCode::SessionGap { .. }, .. } if !self.are_independent => {
                 self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 self.lost(change)
             }
             Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
                 if copies == 1 {
-                    // There is no other copy of it. So neither this change was applied nor one after it, and they can
-                    // go into a new session. (The store forgets a session that was idle while a thousand others were
-                    // not. A node that lags does not know a new one yet.)
+                    // The only copy was rejected, so neither this change nor a later one was applied, and they can move
+                    // to a new session. (The store evicts a session that stays idle while a thousand others are active.
+                    // A lagging node may not know a new session yet.)
                     self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 } else if self.last.is_none() {
                     return Heard::Done(Outcome::SessionExpired(change, text));
                 }
-                // In any case the next connection first looks for `last`: the user must hear of a loss.
+                // Either way, the next connection first checks for `last`, so that a loss is reported to the user.
                 (self.next, self.sent_earlier) = (None, 0);
                 Heard::Retry(EXPIRED.to_string())
             }
@@ -238,7 +239,7 @@ impl Exchange for Changes {
         }
     }
 
-    /// The store takes a session's changes in order: without the first, none after it is applied.
+    /// Checks only the oldest change: the store applies a session's changes in order.
     fn may_be_committed(&self) -> bool {
         self.pending.front().is_some_and(|pending| pending.copies > 0)
     }

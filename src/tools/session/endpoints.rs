@@ -1,7 +1,7 @@
-//! What a client knows about the addresses of the nodes, and which of them can serve its requests.
+//! Tracks the state of each node address, and selects the node that can serve a client's requests.
 //!
-//! It probes all addresses at the same time, so a frozen node delays nobody. A probe opens a connection and asks for
-//! the node's status, which leaves no line in the node's log.
+//! All addresses are probed concurrently, so a frozen node does not delay the others. A probe opens a connection and
+//! requests the node's status, which the node does not log.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,34 +12,34 @@ use crate::settings::cluster::Cluster;
 use crate::types::{MAX_CLUSTER_SIZE, NodeId, Term};
 use crate::wire::client::NodeStatus;
 
-/// How long a node may take to accept a connection and answer `status`, at first. A frozen node accepts, and never
-/// answers.
+/// The initial timeout for connecting to a node and receiving its `status`. A frozen node accepts the connection, but
+/// never replies.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long an attempt to reach a node may take, if the one before it took `last`. The upper bound limits the number
-/// of probes that wait for a frozen node.
+/// Returns the timeout for the next attempt to reach a node, given the duration of the previous one. The upper bound
+/// limits the number of concurrent probes of a frozen node.
 #[doc(hidden)]
 pub fn next_limit(last: Duration) -> Duration {
     (2 * last).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
 }
 
-/// Which nodes may answer.
+/// Specifies which nodes may serve a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
     Leader,
-    /// The first node of the list that can answer a local read, unless its log conflicts with the leader's.
+    /// The first listed node that can serve a local read, and whose log does not conflict with the leader's.
     Anybody,
     /// This node, whatever its role.
     One(NodeId),
-    /// This node, for a change: it must lead.
+    /// This node, which must be the leader. Used for writes.
     OneAsLeader(NodeId),
 }
 
-/// An order to connect to an address and ask for the node's status.
+/// An instruction to connect to an address and request the node's status.
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub address: String,
-    /// Also send the request `disk`.
+    /// Whether to also send a `disk` request.
     pub asks_disk: bool,
     limit: Duration,
     began: Duration,
@@ -48,44 +48,44 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// How long it may take.
+    /// Returns the probe's timeout.
     #[doc(hidden)]
     pub fn limit(&self) -> Duration {
         self.limit
     }
 }
 
-/// The result of a probe that got an answer. `C` is its connection, which is still open.
+/// The result of a successful probe, including its connection, which is still open.
 pub struct Probed<C> {
     pub connection: C,
     pub status: NodeStatus,
-    /// The answer to `disk`. `None`: it was not asked, or the node's version is older than this request.
+    /// The reply to `disk`, or `None` if it was not requested or the node's version does not support it.
     pub syncing: Option<Duration>,
 }
 
-/// An address, and what the client has found there.
+/// An address, and the results of contacting it.
 pub struct Endpoint<C> {
     pub address: String,
-    /// Which node has answered here: the user's list need not be in the order of the nodes.
+    /// The node that has replied at this address. The user's list need not be ordered by node id.
     pub node: Option<NodeId>,
-    /// Why it has not served the present request.
+    /// The reason why this endpoint has not served the current request.
     pub problem: Option<NoAnswer>,
-    /// The longest sync that the node has reported during the present request.
+    /// The longest sync that the node has reported during the current request.
     pub longest_sync: Duration,
-    /// The client has left it for another node that can serve the same request.
+    /// Whether the client has switched from this endpoint to another that can serve the same request.
     pub(super) was_slow: bool,
-    /// When the node last said that it is not ready for the present request, and why.
+    /// The time and reason of the node's last "not ready" reply to the current request.
     pub(super) not_ready: Option<(Duration, String)>,
-    /// The node may still say that it leads this term, but the client has heard of a later leader.
+    /// A term in which the node may still claim to be the leader, although the client knows of a later leader.
     pub(super) deposed_in: Option<Term>,
     latest: Latest<C>,
-    /// The id of the newest probe, while it is under way.
+    /// The id of the newest probe, while it is in flight.
     probe: Option<u64>,
-    /// The results of probes up to this id no longer count.
+    /// Results of probes up to this id (inclusive) are ignored.
     outdated: u64,
-    /// When the last probe began.
+    /// The start time of the last probe.
     probed_at: Option<Duration>,
-    /// How long the last probe with a result took.
+    /// The duration of the last completed probe.
     took: Duration,
     knows_disk: bool,
 }
@@ -120,12 +120,13 @@ impl<C> Endpoint<C> {
         if let Latest::Answered(probed) = &self.latest { Some(probed) } else { None }
     }
 
-    /// The result of its latest probe.
+    /// Returns the status from the latest probe, if that succeeded.
     pub fn status(&self) -> Option<&NodeStatus> {
         self.probed().map(|probed| &probed.status)
     }
 
-    /// Why the node was not ready for the present request, if it has said so and still runs.
+    /// Returns the reason from the node's last "not ready" reply to the current request, unless a probe has failed
+    /// since.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
         self.not_ready.as_ref().map(|(_, why)| why.as_str())
@@ -135,28 +136,29 @@ impl<C> Endpoint<C> {
         matches!(self.latest, Latest::Unknown)
     }
 
-    /// Did its latest probe get no answer?
+    /// Returns whether the latest probe has failed.
     pub fn has_failed(&self) -> bool {
         matches!(self.latest, Latest::Failed)
     }
 
-    /// When its next probe is due. A slow probe goes on beside the next one: its connection may be lost, or only slow.
+    /// Returns when the next probe is due. A slow probe keeps running alongside the next one, because its connection
+    /// may be either lost or just slow.
     pub(super) fn due(&self, interval: Duration) -> Duration {
         self.probed_at.map_or(Duration::ZERO, |at| at + if self.probe.is_some() { PROBE_TIMEOUT } else { interval })
     }
 }
 
-/// The addresses of the user's list in their order, then those from redirects.
+/// The addresses from the user's list, in order, followed by those learned from redirects.
 pub struct Endpoints<C> {
     pub all: Vec<Endpoint<C>>,
-    /// How many are from the user's list.
+    /// The number of endpoints that come from the user's list.
     listed: usize,
-    /// The nodes whose address a redirect has given.
+    /// The nodes whose address was learned from a redirect.
     redirected: BTreeSet<NodeId>,
-    /// The size of the cluster, as the nodes say it.
+    /// The cluster size that the nodes report.
     size: u64,
     probes: u64,
-    /// [`Whom::Anybody`] means the node that has applied most entries.
+    /// If set, [`Whom::Anybody`] selects the node that has applied the most entries.
     pub(super) wants_news: bool,
 }
 
@@ -176,7 +178,7 @@ impl<C> Endpoints<C> {
         Probe { address, asks_disk, limit, began: now, endpoint: at, id: self.probes }
     }
 
-    /// Notes the result of a probe, and returns the index of its endpoint. `None`: the probe is outdated.
+    /// Records the result of a probe. Returns the index of its endpoint, or `None` if the probe is outdated.
     pub(super) fn record(&mut self, now: Duration, probe: &Probe, got: Result<Probed<C>, NoAnswer>) -> Option<usize> {
         let endpoint = self.all.get_mut(probe.endpoint).filter(|endpoint| probe.id > endpoint.outdated)?;
         endpoint.probe.take_if(|newest| *newest == probe.id);
@@ -198,14 +200,14 @@ impl<C> Endpoints<C> {
         Some(probe.endpoint)
     }
 
-    /// Forgets the results of all probes and closes their connections. Probes under way are outdated from now on.
+    /// Discards all probe results, closes their connections, and marks the probes in flight as outdated.
     pub(super) fn forget_probes(&mut self) {
         for endpoint in &mut self.all {
             (endpoint.latest, endpoint.probe, endpoint.outdated) = (Latest::Unknown, None, self.probes);
         }
     }
 
-    /// Forgets what went wrong.
+    /// Clears the errors and slowness recorded for the current request.
     pub(super) fn forget_problems(&mut self) {
         for endpoint in &mut self.all {
             (endpoint.problem, endpoint.deposed_in, endpoint.not_ready) = (None, None, None);
@@ -217,29 +219,30 @@ impl<C> Endpoints<C> {
     pub(super) fn add(&mut self, leader: NodeId, address: &str) {
         let is_new = self.all.iter().all(|endpoint| endpoint.address != address);
         if self.redirected.len() < MAX_CLUSTER_SIZE as usize && self.redirected.insert(leader) && is_new {
-            // The search begins again at once.
+            // Restart the search immediately.
             self.all.iter_mut().for_each(|endpoint| endpoint.probed_at = None);
             self.all.push(Endpoint::new(address));
         }
     }
 
-    /// Has each address had a probe that has ended?
+    /// Returns whether every address has a probe result.
     pub(super) fn are_probed(&self) -> bool {
         !self.all.iter().any(Endpoint::is_unknown)
     }
 
-    /// Is another round of probes useless? Not if some were slow and no node has answered quickly: then the cause may
-    /// be the client's own link or name server. With `is_late` a single slow node is no reason to wait.
+    /// Returns whether another round of probes would be useless. If some probes were slow, the cause may be the
+    /// client's own link or name server, so the search continues until `is_late` is set and some node has replied
+    /// quickly.
     pub(super) fn are_settled(&self, is_late: bool) -> bool {
         let is_quick = |endpoint: &Endpoint<C>| endpoint.took < PROBE_TIMEOUT;
         let has_quick_answer = self.answers().any(|(at, _)| is_quick(&self.all[at]));
         self.are_probed() && (self.all.iter().all(is_quick) || is_late && has_quick_answer)
     }
 
-    /// The endpoint that can serve the requests, with its connection. With `must_choose` it does not wait
-    /// for probes that might find a better one.
+    /// Selects the endpoint that can serve the requests, and takes its connection. If `must_choose` is set, does not
+    /// wait for probes that might find a better one.
     pub(super) fn take(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
-        // Nodes that are not ready come last, and are asked in turn.
+        // Nodes that are not ready rank last, and are tried round-robin.
         let rank = |at: &usize| (self.all[*at].not_ready.as_ref().map(|(when, _)| *when), self.all[*at].was_slow);
         let first = |fits: &dyn Fn(&Endpoint<C>) -> bool| {
             (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(rank)
@@ -257,7 +260,7 @@ impl<C> Endpoints<C> {
                 !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
             }),
             Whom::One(node) => with_status(&|status| status.node == node),
-            // If another node leads, the answer is a redirect, and that is final.
+            // If another node is the leader, the reply is a redirect, which is not followed.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
         }?;
         let Latest::Answered(probed) = std::mem::replace(&mut self.all[at].latest, Latest::Unknown) else {
@@ -271,10 +274,10 @@ impl<C> Endpoints<C> {
         self.all.iter().enumerate().filter_map(|(at, endpoint)| Some((at, endpoint.status()?)))
     }
 
-    /// The leader of the newest term, or a follower that can give its address.
+    /// Returns the endpoint of the newest term's leader, or of a follower that can supply its address.
     fn leader(&self, must_choose: bool) -> Option<usize> {
         let can_choose = must_choose || self.are_probed();
-        // A deposed leader may not know it yet. So wait for a majority: one of them knows the newest term.
+        // A deposed leader may not know it yet, so wait for a majority: one of them knows the newest term.
         if !can_choose && self.answers().count() <= self.listed / 2 {
             return None;
         }
@@ -288,8 +291,9 @@ impl<C> Endpoints<C> {
         leader.or(followers.min_by_key(|(at, _)| self.all[*at].was_slow)).map(|(at, _)| at)
     }
 
-    /// May the address of this follower's leader be missing or wrong? Only then the client asks for a redirect, which
-    /// is a line in the follower's log. The address in it often means nothing outside the nodes' network.
+    /// Returns whether the address of this follower's leader may be missing or wrong. The client requests a redirect
+    /// only in that case, because the follower logs each one, and its address is often unusable outside the nodes'
+    /// network.
     fn lacks_leader_of(&self, follower: &NodeStatus) -> bool {
         let Some(leader) = follower.leader else { return false };
         let is_known = self.redirected.contains(&leader) || self.all.iter().any(|at| at.node == Some(leader));
@@ -298,7 +302,7 @@ impl<C> Endpoints<C> {
         !is_known && (list_is_short || runs_elsewhere)
     }
 
-    /// The endpoints at which this node is, or may be.
+    /// Returns the endpoint of `node`, or all candidates if its address is unknown.
     pub fn of(&self, node: NodeId) -> Vec<&Endpoint<C>> {
         let known = self.all.iter().find(|endpoint| endpoint.node == Some(node));
         let listed = self.all[..self.listed].get(node.0 as usize - 1).filter(|endpoint| endpoint.node.is_none());
@@ -308,7 +312,7 @@ impl<C> Endpoints<C> {
         }
     }
 
-    /// False if the latest probes show that half of the nodes or more do not run.
+    /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
         let is_crowded = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|no| no.why == Why::Crowded);
         let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_crowded(endpoint));

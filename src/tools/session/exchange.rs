@@ -1,36 +1,37 @@
-//! The requests of a client and the meaning of their answers, whichever node gets them.
+//! The interface between a client operation and the [`Route`](super::route::Route) that sends its requests.
 
 use crate::wire::client::{Answer, ErrorCode, Request};
 
+/// A client operation: produces requests and interprets the replies, regardless of which node serves them.
 pub trait Exchange {
     type Outcome;
 
-    /// There is a new connection: all unanswered requests must be sent again.
+    /// Called for each new connection. All unanswered requests must be sent again.
     fn reconnected(&mut self);
 
-    /// The requests that the present connection has not had yet. From now on they count as sent.
+    /// Returns the requests not yet sent on the current connection, and marks them as sent.
     fn unsent(&mut self) -> Vec<Request>;
 
-    /// Takes one line of an answer.
+    /// Handles one line of a reply.
     fn heard(&mut self, answer: Answer) -> Heard<Self::Outcome>;
 
-    /// May a change that was sent still be committed, even if the client ends now?
+    /// Returns whether a change that was already sent may still be committed, even if the client exits now.
     fn may_be_committed(&self) -> bool;
 }
 
-/// What a line of an answer means.
+/// The result of handling one line of a reply.
 pub enum Heard<T> {
     Done(T),
     /// More lines follow.
     More,
-    /// Send all unanswered requests again on a new connection, for this reason.
+    /// All unanswered requests must be resent on a new connection, for this reason.
     Retry(String),
-    /// This is not the expected answer. [`Route`](super::route::Route) decides whether to try again.
+    /// The reply was not the expected one. [`Route`](super::route::Route) decides whether to retry.
     Unexpected(Answer),
 }
 
 impl<T> Heard<T> {
-    /// Passes a complete answer on to `next`.
+    /// Calls `next` with the outcome if the reply is complete, and passes the other variants through.
     pub(crate) fn and_then<U>(self, next: impl FnOnce(T) -> Heard<U>) -> Heard<U> {
         match self {
             Heard::Done(outcome) => next(outcome),
@@ -41,7 +42,7 @@ impl<T> Heard<T> {
     }
 }
 
-/// Does this answer say that the node has not taken the request into its log?
+/// Returns whether `answer` proves that the node has not appended the request to its log.
 pub(super) fn refuses(answer: &Answer) -> bool {
     use ErrorCode::{BadRequest, Busy, CannotReadmit, NoLeader, TooManyConnections, UnknownCommand};
     match answer {

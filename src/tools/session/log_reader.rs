@@ -1,8 +1,8 @@
-//! Reads the lab's log page by page, and notices if the cluster's data is restored from a backup or replaced meanwhile.
+//! Reads the lab's log page by page, and detects if the cluster's data is replaced or restored from a backup meanwhile.
 //!
-//! That needs a restart of the nodes, and so a new connection. On each new connection the reader therefore starts at
-//! the last entry that it has returned, and compares its id and text. It cannot notice a log that has this entry, too,
-//! and differs only before it.
+//! Replacing the data requires a restart of the nodes, which closes the connection. On each new connection the reader
+//! therefore rereads the last entry that it returned, and compares its id and text. It cannot detect a log that also
+//! contains this entry and differs only before it.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::types::{EntryId, Index};
 use crate::wire::client::{Answer, Request};
 
 pub struct LogReader {
-    /// The first index that the user wants.
+    /// The first index to read.
     from: Index,
     local: bool,
-    /// The last string that was returned.
+    /// The last string returned, with its entry id.
     last: Option<(EntryId, Arc<str>)>,
-    /// Where the next page begins. `None`: the connected node has not shown `last` yet.
+    /// The index at which the next page starts, or `None` until the connected node has confirmed `last`.
     next: Option<Index>,
     question: Option<Question>,
 }
@@ -26,9 +26,9 @@ pub struct LogReader {
 pub enum Read {
     /// The next strings, if there are any.
     Page(Page),
-    /// The node's copy ends before this entry, which was returned last. That proves nothing: the node may lag.
+    /// The node's local copy ends before this entry, the last one returned. The node may merely be lagging.
     Behind(EntryId),
-    /// The log no longer has this entry, which was returned last.
+    /// The log no longer contains this entry, the last one returned.
     Replaced(EntryId),
 }
 

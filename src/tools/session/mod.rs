@@ -1,10 +1,10 @@
-//! What a client does with a node's answer. This module is pure: `client/reach` runs it with sockets and a clock, and
-//! `tests/simulation` with virtual ones.
+//! The client's request logic: node selection, retries and exactly-once writes. This module does no I/O: `client/reach`
+//! drives it with sockets and a clock, and `tests/simulation` with virtual ones.
 //!
-//! - [`route`] decides which node to ask, how long to wait, and when to send again. [`endpoints`] is what it knows
-//!   about each address, and [`no_answer`] says why a node did not answer.
-//! - An [`exchange`] is what the client wants from that node: [`changes`] that must happen exactly once, the answer to
-//!   a [`question`], or the next page for a `log_reader`.
+//! - [`route`] decides which node to contact, how long to wait, and when to resend. [`endpoints`] tracks the state of
+//!   each address, and [`no_answer`] describes why a node did not respond.
+//! - An [`exchange`] produces the requests and interprets the replies. [`changes`] implements exactly-once writes,
+//!   [`question`] a single idempotent request, and `log_reader` a paged read of the log.
 
 pub mod change;
 pub mod changes;

@@ -1,37 +1,38 @@
-//! Why a node did not answer.
+//! The error type for a request that a node did not serve.
 
 use std::fmt;
 use std::ops::Deref;
 
 use crate::wire::client::{Answer, ErrorCode};
 
-/// Why a node did not answer, or did not do what it was asked: `why` for the program, `words` for the user. It can be
-/// used as a `&str`, which is its words.
+/// The error for a request that a node did not answer or did not execute. `why` is the kind of error, and `words` is
+/// the message for the user. Dereferences to the message.
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
     pub why: Why,
     pub words: String,
 }
 
+/// The kind of a [`NoAnswer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// Its name does not resolve, as with a container that is stopped, or disconnected from the network.
+    /// The host name does not resolve, for example because the container is stopped or disconnected.
     NoSuchName,
-    /// Nothing listens there.
+    /// The connection was refused.
     Refused,
-    /// It did not answer in time.
+    /// The node did not reply in time.
     Silent,
-    /// It closed the connection.
+    /// The node closed the connection.
     Closed,
-    /// Its process has ended. Only `client cluster` can see that.
+    /// The node's process has exited. Only `client cluster` can detect this.
     Ended,
-    /// It runs, but accepts no more connections.
+    /// The node is running, but has reached its connection limit.
     Crowded,
-    /// It leads, but has not answered the request in time: it may reach no majority.
+    /// The node is the leader, but did not reply in time. It may be unable to reach a majority.
     Unconfirmed,
-    /// It has refused a fault.
+    /// The node refused to inject a fault.
     Declined,
-    /// Anything else: see the words.
+    /// Any other error. See the message.
     Other,
 }
 
@@ -47,12 +48,12 @@ impl Why {
         }
     }
 
-    /// Is the node probably stopped? A container that is disconnected from the network looks the same.
+    /// Returns whether the node is probably stopped. A container that is disconnected from the network looks the same.
     pub fn is_stopped(self) -> bool {
         matches!(self, Why::NoSuchName | Why::Refused)
     }
 
-    /// The fix; `None`: the usual one, which is to start the node.
+    /// Returns a hint for the user, or `None` if the usual advice, to start the node, applies.
     pub fn help(self) -> Option<&'static str> {
         let help =
             "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
@@ -78,7 +79,7 @@ impl From<&str> for NoAnswer {
     }
 }
 
-/// An answer that is no success.
+/// Converts an unsuccessful reply.
 impl From<&Answer> for NoAnswer {
     fn from(answer: &Answer) -> NoAnswer {
         let why = match answer {
@@ -90,17 +91,17 @@ impl From<&Answer> for NoAnswer {
 }
 
 impl NoAnswer {
-    /// The node has refused a fault, with these words.
+    /// Creates the error for a node that refused to inject a fault.
     pub fn declined(how: &str) -> NoAnswer {
         NoAnswer { why: Why::Declined, words: format!("refused: {how}") }
     }
 
-    /// The same with the address before the words.
+    /// Prefixes the message with `address`.
     pub fn at(self, address: &str) -> NoAnswer {
         NoAnswer { words: format!("{address}: {}", self.words), ..self }
     }
 
-    /// The same with the address after the words.
+    /// Appends `address` to the message, in parentheses.
     pub fn then_at(self, address: &str) -> NoAnswer {
         NoAnswer { words: format!("{} ({address})", self.words), ..self }
     }

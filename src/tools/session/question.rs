@@ -1,28 +1,29 @@
-//! One request that is safe to repeat, and its answer of one or many lines.
+//! A single idempotent request, whose reply has one or more lines.
 
 use std::sync::Arc;
 
 use super::exchange::{Exchange, Heard, refuses};
 use crate::wire::client::{Answer, Request};
 
+/// An [`Exchange`] that sends one request, and collects the lines of its reply.
 pub struct Question {
     request: Request,
-    /// Is this the last line of the expected answer?
+    /// Recognizes the last line of the expected reply.
     is_end: fn(&Answer) -> bool,
     is_sent: bool,
-    /// How many copies of the request got no clear answer.
+    /// The number of sent copies of the request that got no definite reply.
     unanswered: u32,
-    /// The lines so far on the present connection.
+    /// The reply lines received so far on the current connection.
     items: Vec<Answer>,
 }
 
-/// Strings or keys in their order, and the last line of the answer.
+/// A complete reply: its strings or keys in order, and its last line.
 pub struct Page {
     pub items: Vec<Answer>,
     pub end: Answer,
 }
 
-/// The string or the key in a line of a page. `None`: it is the last line.
+/// Returns the string or key in a line of a page, or `None` for any other line, such as the last.
 pub fn string(line: &Answer) -> Option<&Arc<str>> {
     match line {
         Answer::Value(text) | Answer::Entry { text, .. } | Answer::Key { key: text, .. } => Some(text),
@@ -35,12 +36,12 @@ impl Question {
         Question { request, is_end, is_sent: false, unanswered: 0, items: Vec::new() }
     }
 
-    /// For `log`, `get` or `keys`.
+    /// Creates a question for a paged request: `log`, `get` or `keys`.
     pub fn page(request: Request) -> Question {
         Question::new(request, ends_page)
     }
 
-    /// The same for a client that does not wait: "not ready" ends the page, too.
+    /// Like [`Question::page`], but a "not ready" reply also ends the page. For clients that do not wait.
     #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> Question {
         Question::new(request, |line| ends_page(line) || line.why_not_ready().is_some())

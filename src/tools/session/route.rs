@@ -1,21 +1,20 @@
-//! Which node a client asks, how long it waits, and when it sends again.
+//! Decides which node a client contacts, how long it waits, and when it resends.
 //!
-//! Time alone is no reason to send again: a slow leader is not a dead one, and each repeated request makes it slower.
-//! While a node is silent, the client keeps the connection and probes the cluster. It leaves the node only if
+//! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
+//! further. While a node is silent, the client keeps the connection and probes the cluster. It disconnects only if
 //!
-//! - the node refuses the request, or closes the connection;
-//! - another node leads a newer term;
-//! - the node goes on working and still does not answer, so the connection must be broken;
+//! - the node rejects the request, or closes the connection;
+//! - another node is the leader of a newer term;
+//! - the node makes progress but still does not reply, so the connection must be broken;
 //! - the request needs no leader, and the node is frozen or another node can serve it.
 //!
-//! MongoDB's drivers also watch each server on a connection of its own ("Server Discovery and Monitoring").
+//! MongoDB's drivers also monitor each server on a separate connection ("Server Discovery and Monitoring").
 //!
-//! Two rules keep the limits from blaming a healthy cluster:
+//! Two rules prevent false timeouts on a healthy cluster:
 //!
-//! - An attempt may take twice as long as the one before it did, as with TCP's retransmission timer (RFC 6298 §5.5). So
-//!   a slow link or name server cannot make all attempts fail in the same way.
-//! - The timeout counts only the time in which the client waits: not while it is suspended, and not while an answer
-//!   is arriving.
+//! - Each attempt may take twice as long as the previous one took, like TCP's retransmission timer (RFC 6298 §5.5). A
+//!   slow link or name server therefore cannot make all attempts fail in the same way.
+//! - The timeout counts only time spent waiting, not time in which the client is suspended or receiving a reply.
 
 use std::time::Duration;
 
@@ -27,33 +26,34 @@ use crate::settings::cluster::Cluster;
 use crate::types::{Index, NodeId};
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
 
-/// The time between two probes of an address while the client has no connection.
+/// The interval between probes of an address while the client has no connection.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(150);
-/// The same while it waits for an answer. The first probe comes after this much silence.
+/// The interval between probes while a reply is pending. The first probe starts after this much silence.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the client waits for slow probes if it has found a node already.
+/// How long the client waits for slow probes once it has found a usable node.
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
-/// The same if it looks for the newest local copy, which may be the one that answers last.
+/// The selection timeout when looking for the freshest local copy, which may be on the node that replies last.
 const NEWS_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The connection counts as broken if this many probes find progress at the node, but no answer comes. With a fast disk
-/// that takes 3 s.
+/// The connection is considered broken once this many probes show progress at the node but no reply has arrived. With a
+/// fast disk this takes 3 s.
 const PROBES_UNTIL_BROKEN: u32 = 6;
-/// The limit for a linearizable read: 7 s. It is higher, since a leader that waits for a round trip to its followers
-/// looks idle.
+/// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
+/// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
-/// After slow requests both limits grow, up to half the timeout or to this: a node waits 10 s for the end of a line.
+/// After slow requests both limits grow, up to this value or half the timeout, whichever is larger. The value covers
+/// the 10 s that a node waits for the end of a request line.
 const PROBES_UNTIL_SENT: u32 = 22;
-/// No step waits longer than [`CHECK_INTERVAL`]. If this much time has passed, the client was not running.
+/// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPENDED: Duration = Duration::from_millis(1500);
 
-/// What the caller must do next.
+/// The action that the caller must perform next.
 pub enum Step<'a, C> {
-    /// Start this probe, and do not wait for it. Its result goes to [`Route::probed`].
+    /// Start this probe in the background, and pass its result to [`Route::probed`].
     Probe(Probe),
-    /// Wait for the result of a probe, at most this long.
+    /// Wait up to this long for a probe result.
     Wait(Duration),
-    /// Send these requests. Then wait for a line of an answer or the result of a probe, at most `limit`. The line goes
-    /// to [`Route::received`], and an error of the connection to [`Route::disconnect`].
+    /// Send these requests, then wait up to `limit` for a reply line or a probe result. Pass a line to
+    /// [`Route::received`], and a connection error to [`Route::disconnect`].
     Exchange {
         connection: &'a mut C,
         requests: Vec<Request>,
@@ -62,7 +62,7 @@ pub enum Step<'a, C> {
     GiveUp,
 }
 
-/// The way to the node that can serve the requests. `C` is a connection, and dropping it closes it.
+/// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
     pub whom: Whom,
     /// If false, the client gives up as soon as it has probed all addresses without finding the node.
@@ -70,36 +70,36 @@ pub struct Route<C> {
     endpoints: Endpoints<C>,
     link: Option<Link<C>>,
     timeout: Duration,
-    /// When the present request began, or the last one succeeded.
+    /// The time at which the current request started, or the last one succeeded.
     began: Duration,
-    /// When the client last heard the node, or began to look for one.
+    /// The time at which the client last received data from the node, or started to search for one.
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     ticked_at: Duration,
-    /// The highest `progress` of a link since the client last had nothing in flight: how long it may take to send.
+    /// The highest `unanswered_probes` of any link since the client was last idle. Estimates how long sending takes.
     slowest: u32,
 }
 
-/// The connection for the requests.
+/// The connection on which requests are sent.
 struct Link<C> {
     connection: C,
     endpoint: usize,
-    /// The node's status when the connection began, or when it last said that it leads.
+    /// The node's status at connection time, or from the latest probe that found it to be the leader.
     status: NodeStatus,
-    /// The last request was a linearizable read.
+    /// Whether the last request was a linearizable read.
     reads: bool,
-    /// The end of the node's log when a probe last found progress.
+    /// The node's last log index when a probe last found progress.
     last: Index,
-    /// How many probes have found progress since the last answer.
+    /// The number of probes that have found progress since the last reply.
     progress: u32,
-    /// A part of an answer has arrived.
+    /// Whether part of a reply has arrived.
     is_receiving: bool,
 }
 
 impl<C> Link<C> {
-    /// Takes the node's own answer to a probe. True: the node should have answered the request by now.
+    /// Records a probe of the connected node, and returns true if the node should have replied to the request by now.
     fn is_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
-        // The request waits as long as one sync lasts, and as long as earlier entries are not committed.
+        // A delay is expected while a single sync is still running, or while earlier entries are uncommitted.
         let same_sync = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
         let same_entries = status.leads() && status.applied < self.last;
         if !same_sync && !same_entries {
@@ -117,37 +117,38 @@ impl<C> Route<C> {
         Route { whom, retries: true, endpoints, link: None, timeout, began, quiet_since, ticked_at, slowest: 0 }
     }
 
-    /// Call this with each reading of the clock. If the client was suspended since the last one, that time does not
-    /// count, and the results of its probes are too old.
+    /// Detects whether the client was suspended. Call it after each clock reading. Suspended time does not count
+    /// towards the timeout, and earlier probe results are discarded as stale.
     #[doc(hidden)]
     pub fn tick(&mut self, now: Duration) {
         let gap = now.saturating_sub(std::mem::replace(&mut self.ticked_at, now));
         if gap >= SUSPENDED {
-            // Some time must be left to ask again.
+            // Leave enough time for another attempt.
             self.began = (self.began + gap).max((now + SUSPENDED).saturating_sub(self.timeout)).min(now);
             self.quiet_since = now;
             self.endpoints.forget_probes();
         }
     }
 
-    /// Closes the connection. From now on a local read goes to the node that has applied most entries.
+    /// Closes the connection, and routes future local reads to the node that has applied the most entries.
     #[doc(hidden)]
     pub fn look_for_news(&mut self) {
         (self.link, self.endpoints.wants_news) = (None, true);
     }
 
-    /// A new request begins, or one has succeeded: the time-out begins again.
+    /// Restarts the timeout. Call it when a new request starts, or one has succeeded.
     pub fn begin(&mut self, now: Duration) {
         (self.began, self.quiet_since) = (now, now);
         self.endpoints.forget_probes();
         self.endpoints.forget_problems();
     }
 
-    /// The time since [`Route::begin`].
+    /// Returns the time since [`Route::begin`].
     pub fn waited(&self, now: Duration) -> Duration {
         now.saturating_sub(self.began)
     }
 
+    /// Returns the next action for the caller to perform.
     pub fn next(&mut self, now: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
         let deadline = self.began + self.timeout;
         let selection = if self.endpoints.wants_news { NEWS_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
@@ -185,7 +186,7 @@ impl<C> Route<C> {
         }
     }
 
-    /// When the next probe is due, and the index of its endpoint.
+    /// Returns the time at which the next probe is due, and the index of its endpoint.
     fn next_probe(&self) -> Option<(Duration, usize)> {
         let (interval, earliest) = match self.link {
             Some(_) => (CHECK_INTERVAL, self.quiet_since + CHECK_INTERVAL),
@@ -195,24 +196,24 @@ impl<C> Route<C> {
         all.map(|(at, endpoint)| (endpoint.due(interval).max(earliest), at)).min()
     }
 
-    /// A probe has ended.
+    /// Handles the result of a probe, and disconnects if it shows that the connected node will not reply.
     pub fn probed(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
-        // A node that has just sent something is no reason to leave.
+        // Stay connected to a node that has just sent data.
         let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
         let Some(at) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
-        // The results of the probes stay: one of them may have the connection to the next node.
+        // Keep the probe results: one of them may hold the connection to the next node.
         if let Some((why, link)) = self.reason_to_leave(at).and_then(|why| Some((why, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(why);
             (self.quiet_since, self.slowest) = (now, self.slowest.max(link.progress));
         }
     }
 
-    /// Is the latest probe of this endpoint a reason to leave the connected node?
+    /// Returns the reason to disconnect, if the latest probe of the endpoint at `index` gives one.
     fn reason_to_leave(&mut self, at: usize) -> Option<NoAnswer> {
         let waits_for_leader = self.waits_for_leader();
         let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[at]);
         let Some(probed) = endpoint.probed() else {
-            // A frozen leader may go on, and no other node can help before an election.
+            // A frozen leader may resume, and no other node can help until there is an election.
             return endpoint.problem.clone().filter(|_| at == link.endpoint && !waits_for_leader);
         };
         let NodeStatus { leader, term, .. } = probed.status;
@@ -225,7 +226,7 @@ impl<C> Route<C> {
         }
         if at == link.endpoint {
             if probed.status.leads() {
-                // It may have been elected again since the connection began.
+                // The node may have been re-elected since the connection was opened.
                 link.status = probed.status.clone();
             }
             let most = PROBES_UNTIL_SENT.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
@@ -245,7 +246,7 @@ impl<C> Route<C> {
         None
     }
 
-    /// Some bytes of an answer have arrived.
+    /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
@@ -257,8 +258,8 @@ impl<C> Route<C> {
         self.quiet_since = now;
     }
 
-    /// A line of an answer has arrived. Returns the outcome, if there is one now. An error: the node has refused the
-    /// request, and every other node would do the same.
+    /// Handles a reply line, and returns the outcome if the reply is complete. Fails if the node has rejected the
+    /// request and every other node would do the same.
     pub fn received<E: Exchange>(
         &mut self,
         now: Duration,
@@ -290,8 +291,8 @@ impl<C> Route<C> {
                 Err(format!("is not the leader ({leader} is); no other node was tried"))
             }
             Answer::Redirect { leader, address } => {
-                // The client asks a follower only to learn this address. After a former leader it searches the user's
-                // list first.
+                // The client contacts a follower only to learn this address. If the redirect comes from a former
+                // leader, it searches the user's list first.
                 if self.status().is_some_and(|status| !status.leads()) {
                     self.endpoints.add(*leader, address);
                 }
@@ -307,7 +308,7 @@ impl<C> Route<C> {
         }
     }
 
-    /// Closes the connection. The next step looks for a node again.
+    /// Closes the connection. The next step searches for a node again.
     pub fn disconnect(&mut self, now: Duration, why: NoAnswer) {
         if let Some(link) = self.link.take() {
             self.endpoints.all[link.endpoint].problem = Some(why);
@@ -320,27 +321,27 @@ impl<C> Route<C> {
         self.link.as_mut().map(|link| &mut link.connection)
     }
 
-    /// The address of the connected node.
+    /// Returns the address of the connected node.
     pub fn address(&self) -> Option<&str> {
         self.link.as_ref().map(|link| &*self.endpoints.all[link.endpoint].address)
     }
 
-    /// Its status, which may be as old as the connection.
+    /// Returns the status of the connected node, which may be as old as the connection.
     pub fn status(&self) -> Option<&NodeStatus> {
         self.link.as_ref().map(|link| &link.status)
     }
 
-    /// Is the client connected to a leader, with a request that no other node could serve?
+    /// Returns whether the client is connected to a leader, with a request that no other node could serve.
     pub fn waits_for_leader(&self) -> bool {
         self.status().is_some_and(NodeStatus::leads) && matches!(self.whom, Whom::Leader | Whom::OneAsLeader(_))
     }
 
-    /// Is there a connection, and has the node been silent for less than two probe intervals?
+    /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
     pub fn is_answering(&self, now: Duration) -> bool {
         self.link.is_some() && now < self.quiet_since + 2 * CHECK_INTERVAL
     }
 
-    /// The node whose slow disk explains why the request waits, if there is one.
+    /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
         let linked = self.link.as_ref().map(|link| link.endpoint);
         let matters = |at: &usize| match self.whom {
@@ -349,11 +350,11 @@ impl<C> Route<C> {
             Whom::Anybody | Whom::One(_) => linked == Some(*at),
         };
         let slow = self.endpoints.all.iter().enumerate().filter(|(at, endpoint)| matters(at) && self.is_slow(endpoint));
-        // The request always waits for the disk of the connected node, but not for that of each follower.
+        // Prefer the connected node: the request always waits for its disk, but not for every follower's.
         slow.max_by_key(|(at, endpoint)| (linked == Some(*at), endpoint.longest_sync))?.1.node
     }
 
-    /// Is the disk at this endpoint slow? With a short time-out, less than [`SLOW_SYNC`] is too slow already.
+    /// Returns whether the endpoint's disk is slow. A short timeout lowers the threshold below [`SLOW_SYNC`].
     pub fn is_slow(&self, endpoint: &Endpoint<C>) -> bool {
         endpoint.longest_sync > SLOW_SYNC.min(self.timeout / 4)
     }

@@ -1,4 +1,4 @@
-//! The rules of [`Route`], one at a time. `tests/simulation/slow.rs` runs them against whole clusters.
+//! Unit tests for each rule of [`Route`]. `tests/simulation/slow.rs` tests the rules against whole clusters.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 
 const TICK: Duration = Duration::from_millis(10);
 
-/// What a probe finds at the address `a:1`, `a:2`, …
+/// The state of the mock node at one of the addresses `a:1`, `a:2`, …
 #[derive(Clone)]
 enum Node {
     Up { status: Box<NodeStatus>, syncing: Duration },
@@ -36,13 +36,13 @@ fn slow(node: Node) -> Node {
     Node::Up { status, syncing: Duration::from_secs(2) }
 }
 
-/// A client with one request, and nodes that answer only probes. A connection is its address.
+/// A client with one request, and mock nodes that reply only to probes. A connection is represented by its address.
 struct Client {
     route: Route<String>,
     question: Question,
     nodes: Vec<Node>,
     now: Duration,
-    /// Probes of frozen nodes, and when each began.
+    /// The probes of frozen nodes, with their start times.
     stuck: Vec<(Duration, Probe)>,
 }
 
@@ -56,7 +56,7 @@ impl Client {
         Client::new("a:1,a:2,a:3", Whom::Leader, Request::Append { session: None, text: "x".into() }, nodes)
     }
 
-    /// Runs until it sends the request or gives up. Returns where it sends, and after how many milliseconds.
+    /// Runs until the client sends the request or gives up. Returns the target address and the elapsed milliseconds.
     fn sends(&mut self) -> (Option<String>, u128) {
         let began = self.now;
         loop {
