@@ -1,4 +1,4 @@
-//! The node.
+//! The `node` binary.
 
 use std::env;
 use std::process::ExitCode;

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Gives the time since 1970, UTC. It starts from the machine's time and goes on by a clock that never jumps: a change
-/// of the machine's clock must neither start an election nor stop one.
+/// A monotonic clock that reports the time since the Unix epoch. It starts at the system time but ignores later changes
+/// to it, which must neither trigger nor delay an election.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     started: Instant,
-    /// The time at the start.
+    /// The time since the epoch that corresponds to `started`.
     started_at: Duration,
 }
 
@@ -24,13 +24,13 @@ impl Clock {
         self.started_at + instant.saturating_duration_since(self.started)
     }
 
-    /// The instant of this time, for threads that sleep.
+    /// Converts a time of this clock to an `Instant`, for use as a deadline.
     pub fn instant(&self, time: Duration) -> Instant {
         self.started + time.saturating_sub(self.started_at)
     }
 
-    /// Follows the machine's clock, if that is more than a second away: it was set, or the machine has slept, and this
-    /// clock stood still meanwhile. Only for the log, which people read.
+    /// Adopts the system time if it differs by more than a second, as after a clock change or a suspend. Use this only
+    /// for the timestamps of log lines.
     pub fn follow_machine(&mut self) {
         let started_at = machine_time().saturating_sub(self.started.elapsed());
         if started_at.abs_diff(self.started_at) > Duration::from_secs(1) {
@@ -61,7 +61,7 @@ mod tests {
         assert_eq!(clock.time(clock.instant(now)), now);
     }
 
-    /// It is an hour late after the machine has slept, and an hour ahead after the machine's clock was set back.
+    /// The clock is an hour behind after a suspend, or an hour ahead after the system clock was set back.
     #[test]
     fn the_log_has_the_right_time_again_after_a_sleep_and_after_a_wrong_clock() {
         let (clock, hour, second) = (Clock::start(), Duration::from_secs(3600), Duration::from_secs(1));

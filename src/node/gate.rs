@@ -1,20 +1,20 @@
-//! Where the node waits while a fault pauses it.
+//! Implements the `pause` fault, which suspends the node's threads.
 
 use std::sync::{Arc, RwLock};
 use std::thread;
 use std::time::Duration;
 
-/// Closed during a pause: every thread that is visible from outside waits here, as after SIGSTOP.
+/// Blocks threads during a pause, like SIGSTOP. Threads check the gate before any externally visible action.
 #[derive(Clone, Default)]
 pub struct Gate(Arc<RwLock<()>>);
 
 impl Gate {
-    /// Returns at once, or when the pause is over.
+    /// Blocks while the node is paused.
     pub fn pass(&self) {
         drop(self.0.read());
     }
 
-    /// Stops every thread for this time, the caller too.
+    /// Pauses the node, including the calling thread, for `duration`.
     pub fn pause(&self, lasts: Duration) {
         let _closed = self.0.write();
         thread::sleep(lasts);

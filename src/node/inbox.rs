@@ -1,4 +1,4 @@
-//! What the other threads bring to the raft loop, and where its answers go.
+//! The raft loop's inbox: the items that other threads send to the loop, and the destinations of its replies.
 
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -12,34 +12,34 @@ use crate::types::SnapshotMeta;
 use crate::wire::client::Request;
 
 pub enum Incoming {
-    /// For the algorithm.
+    /// An input for the Raft algorithm.
     Input(Input),
-    /// A client asks.
+    /// A client request.
     Request { request: Request, reply: ReplyTo },
-    /// A caller's mistake, for the log. The same mistake (`about`) is logged once, then at growing intervals with a
-    /// count.
+    /// An error on an inbound connection, to be logged as a CLIENT line. Errors with the same `dedup_key` are logged
+    /// once, then at growing intervals with a count.
     Note { about: String, text: String },
-    /// The same for an ERROR line.
+    /// Like `ClientError`, but logged as an ERROR line.
     Error { about: String, text: String },
-    /// A result of the snapshot thread.
+    /// A result from the snapshot thread.
     Snapshot(Box<SnapshotWork>),
-    /// A piece of this snapshot cannot be read.
+    /// A sender failed to read a chunk of this snapshot.
     SnapshotUnreadable(SnapshotMeta),
-    /// The thread of the election timer has woken.
+    /// The election timer thread woke up.
     ElectionAlarm,
 }
 
 pub enum SnapshotWork {
-    /// A snapshot of the state machine.
+    /// The outcome of writing a snapshot of the state machine.
     Made(Result<Made, DiskError>),
-    /// The present snapshot's file is verified; an error says what is wrong with it.
+    /// The outcome of verifying the current snapshot file.
     Checked(Result<(), String>),
-    /// A piece of a leader's snapshot is stored.
+    /// The outcome of storing a chunk of a leader's snapshot.
     Stored(SnapshotMeta, Result<Received, DiskError>),
 }
 
 impl Incoming {
-    /// About how many bytes of memory it takes.
+    /// Returns the approximate memory usage in bytes.
     pub fn weight(&self) -> usize {
         let held = match self {
             Incoming::Input(Input::Message { message, .. }) => message.weight(),
@@ -55,8 +55,8 @@ impl Incoming {
 pub type Inbox = Arc<Queue<Incoming>>;
 
 pub enum ReplyTo {
-    /// To the connection's thread, which waits for it.
+    /// The connection's thread, which is blocked on this channel.
     Thread(Sender<Reply>),
-    /// Into the answers that the raft loop writes, under the request's number.
+    /// The connection's writer, which the raft loop drives itself. The number identifies the request.
     Loop(u64, Arc<Answers>),
 }

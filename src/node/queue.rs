@@ -1,7 +1,7 @@
-//! The queue between threads: limited in items and in weight, and emptied in one go.
+//! A multi-producer, single-consumer queue, bounded by both item count and total weight.
 //!
-//! `std::sync::mpsc` limits only items, but an item here may be a byte or 64 KiB. And its receiver takes one item at a
-//! time, but every reader here wants all that wait: while the loop syncs, the next batch gathers.
+//! `std::sync::mpsc` bounds only the count, but items here range from a byte to 64 KiB. It also yields one item at a
+//! time, whereas the readers here process everything that is queued as one batch.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -15,22 +15,20 @@ pub struct Queue<T> {
     emptied: Condvar,
     most_items: usize,
     most_weight: usize,
-    /// About how many bytes of memory an item takes.
+    /// Returns an item's weight: its approximate memory usage in bytes.
     weigh: fn(&T) -> usize,
 }
 
 struct QueueState<T> {
     items: VecDeque<T>,
     weight: usize,
-    /// Writers that wait for room.
     waiting: usize,
-    /// The reader waits for an item.
+    /// Whether the reader is blocked waiting for an item.
     idle: bool,
 }
 
 impl<T> Queue<T> {
-    /// A queue for `most_items` items that weigh `most_weight` together; `weigh` weighs one. If it is empty it takes
-    /// any item, however heavy.
+    /// Creates a queue with the given limits. An empty queue accepts any item, however heavy.
     pub fn new(most_items: usize, most_weight: usize, weigh: fn(&T) -> usize) -> Queue<T> {
         let state = QueueState { items: VecDeque::new(), weight: 0, waiting: 0, idle: false };
         Queue {
@@ -43,7 +41,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Adds an item; waits while the queue is full.
+    /// Adds an item, blocking while the queue is full.
     pub fn push(&self, item: T) {
         let weight = (self.weigh)(&item);
         let mut state = self.lock();
@@ -55,7 +53,7 @@ impl<T> Queue<T> {
         self.add(state, item, weight);
     }
 
-    /// Adds an item if there is room. False: there was none.
+    /// Adds an item without blocking. Returns `false` if the queue is full.
     pub fn try_push(&self, item: T) -> bool {
         let weight = (self.weigh)(&item);
         let state = self.lock();
@@ -66,15 +64,14 @@ impl<T> Queue<T> {
         has_room
     }
 
-    /// Adds an item even if the queue is full. This is for items that must not get lost, and whose number has another
-    /// limit.
+    /// Adds an item even if the queue is full. Use this for items that must not be lost and are bounded elsewhere.
     pub fn force_push(&self, item: T) {
         let weight = (self.weigh)(&item);
         self.add(self.lock(), item, weight);
     }
 
-    /// Moves all items into `out`, and lets waiting writers go on. It waits for the first item until the deadline, or
-    /// for ever. False: the deadline passed.
+    /// Moves all items into `out` and wakes blocked writers. Blocks until there is an item, and returns `false` if
+    /// `deadline` passes first.
     pub fn take_all(&self, out: &mut Vec<T>, deadline: Option<Instant>) -> bool {
         let mut state = self.lock();
         while state.items.is_empty() {
@@ -100,13 +97,13 @@ impl<T> Queue<T> {
         true
     }
 
-    /// Does the reader wait for an item? Then it has finished all that it took.
+    /// Returns whether the reader is waiting on an empty queue, and so has processed all earlier items.
     pub fn is_idle(&self) -> bool {
         let state = self.lock();
         state.idle && state.items.is_empty()
     }
 
-    /// Drops all items that `gone` picks.
+    /// Removes all items that match `predicate`.
     pub fn discard(&self, gone: impl Fn(&T) -> bool) {
         let mut state = self.lock();
         state.items.retain(|item| !gone(item));
@@ -122,7 +119,7 @@ impl<T> Queue<T> {
     }
 
     fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
-        // Each queue has one reader, and only the first item must wake it. A notification costs a system call.
+        // A notification costs a system call, so wake the single reader only for the first item.
         let must_wake = state.idle && state.items.is_empty();
         state.items.push_back(item);
         state.weight = state.weight.saturating_add(weight);
@@ -132,7 +129,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// No code panics while it holds the lock, and a panic ends the process anyway.
+    /// Ignores poisoning, because a panic exits the process anyway.
     fn lock(&self) -> MutexGuard<'_, QueueState<T>> {
         unpoisoned(self.state.lock())
     }

@@ -1,4 +1,4 @@
-//! Sockets that are full: the other side reads slowly, or not at all.
+//! Helpers for writing to sockets whose other end reads slowly or not at all.
 
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use super::limits::{LOOP_WRITE, WRITE_LOOK};
 
-/// Writes the whole text, and tries again while the socket is full. `is_worth_it` decides whether to go on. It gets the
-/// time for which the socket has taken nothing: zero if it has just taken a part. The write time-out is [`LOOP_WRITE`]
-/// before and after.
+/// Writes all of `text`, retrying while the socket is full.
+///
+/// `should_retry` receives the time since the last progress, which is zero after a partial write. The socket's write
+/// timeout is [`LOOP_WRITE_TIMEOUT`] before the call and after a successful one.
 pub fn write_patiently(mut stream: &TcpStream, text: &str, is_worth_it: impl Fn(Duration) -> bool) -> io::Result<()> {
     let (mut rest, mut taken) = (text.as_bytes(), Instant::now());
     let mut slow = false;
@@ -33,7 +34,7 @@ pub fn write_patiently(mut stream: &TcpStream, text: &str, is_worth_it: impl Fn(
     if slow { stream.set_write_timeout(Some(LOOP_WRITE)) } else { Ok(()) }
 }
 
-/// The socket is full, or has nothing to read: systems have different names for that.
+/// Returns whether a read or write timed out or was interrupted. Platforms report timeouts with different kinds.
 pub fn is_slow(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted)
 }

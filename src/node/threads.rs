@@ -1,4 +1,4 @@
-//! How the node's threads begin, and how its process ends: with one line on standard error.
+//! Helpers for spawning threads and exiting the process.
 
 use std::io::{self, Write};
 use std::process::exit;
@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use super::limits::SMALL_STACK;
 
-/// Ends the process with exit code 1 and one line on standard error.
+/// Prints one line to standard error and exits with code 1.
 pub fn end(text: &str) -> ! {
     let say = |line: &str| drop(io::stderr().write_all(line.as_bytes()));
-    // Standard error may be the same pipe as standard output. If nobody reads it, a write blocks, so it gets only a
-    // moment.
+    // Standard error may share a pipe with standard output, and block if nobody reads it. Write from another thread,
+    // with a timeout.
     let line = format!("node: {text}\n");
     let (written, done) = channel();
     let words = line.clone();
@@ -27,7 +27,7 @@ pub fn end(text: &str) -> ! {
     exit(1)
 }
 
-/// A thread that panics ends the process, in every build: half a node is worse than none.
+/// Makes a panic in any thread exit the process, in every build profile. A partly running node is worse than none.
 pub fn end_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = thread::current();
@@ -36,7 +36,7 @@ pub fn end_on_panic() {
     }));
 }
 
-/// Starts a thread; `top -H` shows its name.
+/// Spawns a named thread, so that `top -H` identifies it.
 pub fn start<T: Send + 'static>(
     name: &str,
     stack: usize,
@@ -46,8 +46,7 @@ pub fn start<T: Send + 'static>(
     started.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
-/// Ends the process, with exit code 0, when standard input closes. So the node does not outlive the program that
-/// started it, however that program ends.
+/// Exits with code 0 when standard input closes, so that the node never outlives its parent process.
 pub fn end_with_stdin() -> Result<(), String> {
     let watch = || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());

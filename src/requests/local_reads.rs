@@ -1,8 +1,8 @@
-//! Reads with `local`, which a node answers in any role and without a majority.
+//! Serves `local` reads, which a node answers in any role and without a majority.
 //!
-//! After a restart the store is at the snapshot, and stays there until a leader sends its commit index. A local read
-//! must not deny the entries after it. So it uses a copy of the store, with all entries that the node knows to be
-//! committed. The store itself, and with it snapshots and sessions, follows only the commit index.
+//! After a restart, the store stays at the snapshot until a leader sends its commit index. A local read must still see
+//! later entries, so it uses a copy of the store with all entries known to be committed. The store itself, and
+//! therefore snapshots and sessions, follows only the commit index.
 
 use std::iter;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use crate::wire::client::{Answer, Request};
 
 #[derive(Default)]
 pub struct LocalReads {
-    /// The copy that is ahead of the store. The first read that needs it makes it; it shares all strings.
+    /// A copy that is ahead of the store, created on demand. It shares all strings with the store.
     ahead: Option<Store>,
 }
 
 impl LocalReads {
-    /// The answer to a local `log`, `get` or `keys`. `heard` is as in [`questions::page`].
+    /// Returns the reply to a local `log`, `get` or `keys`. For `since_contact`, see [`questions::page`].
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, heard: Option<Duration>) -> Lines {
         if let Some(why) = raft.why_not_readable() {
             return Box::new(iter::once(Answer::not_ready(&why)));
@@ -33,7 +33,8 @@ impl LocalReads {
         questions::page(request, ahead, heard)
     }
 
-    /// Gives the copy away once the store has caught up with it. It may be large, so the caller frees it.
+    /// Removes and returns the copy once the store has caught up. It may be large, so the caller decides where to free
+    /// it.
     pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
         self.ahead.take_if(|ahead| ahead.last_applied() <= store.last_applied())
     }

@@ -1,9 +1,12 @@
-//! What a node answers to its clients. This module is pure: the node, `client play` and the simulation all run it.
+//! Tracks client requests and builds their responses. This module does no I/O, so the node, `client play` and the
+//! simulation all use it.
 //!
-//! A request that changes the store waits until it is committed and applied. A read waits until a majority has
-//! confirmed that this node leads (thesis §6.4), unless it is `local`. [`Requests`] keeps the waiting requests, and
-//! turns the algorithm's results into answers. [`questions`] has the answers that need only this node's state,
-//! `local_reads` the state that a `local` read sees, and [`slow_disk`] what the node says during a long sync.
+//! A write is answered once it is committed and applied. A read is answered once a majority has confirmed that this
+//! node is the leader (thesis §6.4), unless it is `local`.
+//!
+//! [`Requests`] holds the pending requests and turns the algorithm's results into responses. [`questions`] builds
+//! responses from this node's own state, `local_reads` provides the state for `local` reads, and [`slow_disk`] handles
+//! requests during a slow sync.
 
 pub(crate) mod local_reads;
 pub mod questions;
@@ -19,11 +22,12 @@ use crate::text::shorten;
 use crate::types::{Command, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-/// A request without an answer after this long gets an error, and its connection is closed. Only a leader without a
-/// majority is this slow; without check-quorum it may stay so for ever.
+/// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
+/// without a majority, which may stay leader indefinitely because there is no check-quorum.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The requests that wait for the algorithm. `C` identifies the client: in a real node it is a connection.
+/// The requests waiting for a result from the algorithm. `C` identifies the client, which in a real node is a
+/// connection.
 #[derive(Debug)]
 pub struct Requests<C> {
     cluster: Cluster,
@@ -38,25 +42,26 @@ struct Waiting<C> {
     since: Duration,
 }
 
-/// Who must answer a request.
+/// Where a submitted request must be handled.
 pub enum Asked<C> {
-    /// The algorithm takes it; its answer waits.
+    /// Pass this input to the algorithm. The request is now pending.
     Algorithm(Input),
-    /// It is answered from what this node knows.
+    /// Answer the request directly from this node's state.
     Node(Request, C),
 }
 
-/// The answer to a request that has waited.
+/// The response to a pending request.
 pub struct Response<C> {
     pub client: C,
     pub request: Request,
     pub answer: Answer,
-    /// What to log. The result of a committed entry needs no line here: every node logs that.
+    /// The line to log, if any. A committed entry needs none, because every node logs its result.
     pub line: Option<ClientLine>,
 }
 
-/// A CLIENT line. Lines `about` the same thing are counted, not repeated.
+/// A CLIENT line for the log output.
 pub struct ClientLine {
+    /// The deduplication key. Lines with the same key are counted instead of repeated.
     pub about: String,
     pub text: String,
 }
@@ -66,7 +71,7 @@ impl<C> Waiting<C> {
         let line = outcome.map(|outcome| {
             let text = format!("{} {outcome}", named(&self.request));
             let about = match &answer {
-                // Each attempt has another entry, so without its id the lines are the same.
+                // Each retry gets a new entry ID, so exclude it from the key.
                 Answer::Unknown { id, .. } => text.replace(&id.to_string(), ""),
                 _ => text.clone(),
             };
@@ -81,7 +86,7 @@ impl<C> Requests<C> {
         Requests { cluster, waiting: BTreeMap::new(), last_token: 0 }
     }
 
-    /// Lets a request wait if the algorithm must take it.
+    /// Routes a request, and records it as pending if the algorithm must process it.
     pub fn take(&mut self, request: Request, client: C, now: Duration) -> Asked<C> {
         let token = self.last_token + 1;
         let input = match &request {
@@ -100,7 +105,7 @@ impl<C> Requests<C> {
         Asked::Algorithm(input)
     }
 
-    /// The answer to the oldest request, if it has waited for [`ANSWER_TIMEOUT`].
+    /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
         let waiting = self.waiting.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
         let text = match waiting.request.is_read() {
@@ -110,7 +115,7 @@ impl<C> Requests<C> {
         Some(waiting.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
     }
 
-    /// The store has applied an entry, with this result. `None`: no client of this node waits for it.
+    /// Returns the response for an applied entry, or `None` if no client of this node is waiting for it.
     pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
         let waiting = self.waiting.remove(&token?)?;
         let why = || applied.to_string();
@@ -128,13 +133,13 @@ impl<C> Requests<C> {
         Some(waiting.respond(answer, None))
     }
 
-    /// A majority has confirmed a read, and all that was committed before it is applied. The caller answers it now,
-    /// with [`questions::page`].
+    /// Removes and returns a read that a majority has confirmed. All entries committed before the read must be applied.
+    /// The caller then answers it with [`questions::page`].
     pub fn confirmed(&mut self, token: Token) -> Option<(Request, C)> {
         self.waiting.remove(&token).map(|waiting| (waiting.request, waiting.client))
     }
 
-    /// The algorithm has refused a request.
+    /// Returns the response for a request that the algorithm refused.
     pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
         let waiting = self.waiting.remove(&token)?;
         let refused = |code, why: String| (format!("refused: {why}"), Answer::error(code, &why));
@@ -172,7 +177,7 @@ impl<C> Requests<C> {
     }
 }
 
-/// A request as a line of the log names it: `append "SET 5"`, `put "a" "cat" …`, `get "a"`.
+/// Formats a request for a log line: `append "SET 5"`, `put "a" "cat" …`, `get "a"`.
 fn named(request: &Request) -> String {
     match request {
         Request::Append { text, .. } => format!("append {}", shorten(text)),

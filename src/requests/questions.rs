@@ -1,4 +1,4 @@
-//! The answers that a node gives from its own state: its status, a new session, a page of strings or keys.
+//! Builds the responses to queries from a node's own state: its status, a new session, or a page of strings or keys.
 
 use std::iter;
 use std::time::Duration;
@@ -10,12 +10,13 @@ use crate::types::{ClientId, Distrust, Index, NodeId};
 use crate::wire::client::{Answer, ErrorCode, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request, Seen};
 use crate::wire::status::MISSING_ENTRY;
 
-/// The lines of an answer. They are made one by one: as one text a page would take several times its memory.
+/// The lines of a response. They are generated lazily, because a fully encoded page would use several times the memory.
 pub type Lines = Box<dyn Iterator<Item = Answer> + Send>;
 
-/// The fields of [`NodeStatus`] that a process measures, since neither the algorithm nor the store knows them.
+/// The fields of [`NodeStatus`] that the process measures itself, since neither the algorithm nor the store has them.
 #[derive(Default)]
 pub struct Metrics {
+    /// Time since the last contact with a leader or, on a leader, with a majority.
     pub heard: Option<Duration>,
     pub uptime: Duration,
     pub log_bytes: u64,
@@ -27,7 +28,7 @@ pub struct Metrics {
     pub queue: u64,
 }
 
-/// The answer to `status`.
+/// Returns the response to `status`.
 pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
     let (hello, last, snapshot) = (raft.hello(), raft.log().last(), raft.log().base());
     NodeStatus {
@@ -59,7 +60,8 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
     }
 }
 
-/// One word for each untrusted node. A missing entry replaces the node's word about itself, unless that is a conflict.
+/// Lists the untrusted nodes with a one-word reason each. For this node, a missing entry takes precedence over any
+/// reason except `OtherCluster`.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     let (own, all) = (raft.hello().node, raft.untrusted());
     let is_waiting = raft.missing_entry().is_some() && !all.contains(&(own, Distrust::OtherCluster));
@@ -67,12 +69,13 @@ fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     others.chain(is_waiting.then_some((own, MISSING_ENTRY))).map(|(node, word)| (node, word.to_owned())).collect()
 }
 
-/// The answer to `session`, from a node that has applied its log through `applied`. `nonce` is a random number.
+/// Returns the response to `session`. `applied` is the last applied index, and `nonce` is a random number.
 pub fn session(applied: Index, nonce: u64) -> Answer {
     Answer::Session(ClientId { born: applied, nonce })
 }
 
-/// The answer to `log`, `get` or `keys`. `heard`: how long ago the node last heard a leader, or as leader a majority.
+/// Returns the response to `log`, `get` or `keys`. `since_contact` is the time since the last contact with a leader or,
+/// on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, heard: Option<Duration>) -> Lines {
     let seen = Seen { applied: store.last_applied(), heard };
     match request {

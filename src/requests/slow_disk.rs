@@ -1,55 +1,56 @@
 //! Keeps a node responsive while its raft loop waits for a slow disk, and reports such a disk.
 //!
-//! Before each sync the loop publishes its status. If the sync takes long, the connections' threads answer from that
-//! copy. So a client can tell a slow node from a frozen one.
+//! The loop publishes its status before each sync. If the sync is slow, connection threads reply from that copy, so
+//! clients can tell a slow node from a frozen one.
 
 use std::time::Duration;
 
 use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
-/// If a sync takes longer than this, `status`, `session` and `faults` no longer wait for the raft loop.
+/// Timeout for a sync, after which `status`, `session` and `faults` are answered without the raft loop.
 pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
-/// The shortest time between two DISK lines about a slow sync.
+/// Minimum interval between DISK lines about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The sync that the raft loop waits for, if there is one: when it began, and the node's status before it.
+/// The sync in progress, if any: its start time, and the node's status before it.
 #[derive(Default)]
 pub struct CurrentSync(Option<(Duration, NodeStatus)>);
 
 impl CurrentSync {
-    /// Clients may get `status` before the sync ends. So it must be from before the step, when all was on disk.
+    /// Records the start of a sync. Clients may see `status` before the sync completes, so it must describe the durable
+    /// state from before the step.
     pub fn begin(&mut self, now: Duration, status: NodeStatus) {
         self.0 = Some((now, status));
     }
 
-    /// Returns how long it took.
+    /// Records the end of the sync, and returns its duration.
     pub fn end(&mut self, now: Duration) -> Duration {
         let took = self.elapsed(now);
         self.0 = None;
         took
     }
 
-    /// How long it has taken so far; zero if there is none.
+    /// Returns how long the sync has been running, or zero if there is none.
     pub fn elapsed(&self, now: Duration) -> Duration {
         self.0.as_ref().map_or(Duration::ZERO, |(began, _)| now.saturating_sub(*began))
     }
 
-    /// The node's status, if the sync has taken [`SYNC_PATIENCE`] already.
+    /// Returns the saved status if the sync has been running for at least [`SYNC_PATIENCE`].
     pub fn status(&self, now: Duration) -> Option<NodeStatus> {
         let elapsed = self.elapsed(now);
         let (_, status) = self.0.as_ref().filter(|_| elapsed >= SYNC_PATIENCE)?;
-        // A node alone is its own majority at any time.
+        // A single node is always in contact with a majority.
         let heard = status.heard.map(|heard| if status.size > 1 { heard + elapsed } else { heard });
         Some(NodeStatus { heard, uptime: status.uptime + elapsed, ..status.clone() })
     }
 }
 
-/// Decides which slow syncs get a DISK line.
+/// Rate-limits the DISK lines that warn about slow syncs.
 #[derive(Default)]
 pub struct SlowSyncWarning {
-    /// The duration of a sync whose line is not printed yet.
+    /// The duration of the longest slow sync not yet logged.
     due: Option<Duration>,
-    /// No further line before this time.
+    /// Warnings are suppressed until this time.
     quiet_until: Duration,
 }
 
@@ -60,7 +61,7 @@ impl SlowSyncWarning {
         }
     }
 
-    /// The text of the line to print now, if any.
+    /// Returns the warning to log now, if any.
     pub fn take(&mut self, now: Duration) -> Option<String> {
         let took = self.due.take()?.as_secs_f64();
         self.quiet_until = now + WARNING_INTERVAL;

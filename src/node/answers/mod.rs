@@ -1,9 +1,8 @@
-//! The answers to clients. `reply` is one answer. This file has the answers to the writes of one connection, in the
-//! order of its requests.
+//! Sends the replies to a connection's write requests, in request order.
 //!
-//! The raft loop writes them itself, once per turn. Handing them to the connection's thread would cost a wake-up for
-//! each. A client that does not read must not hold up the loop. So after one short time-out a separate thread writes
-//! for it, until all is written or the client is given up.
+//! The raft loop writes these replies itself, once per iteration, because handing them to the connection's thread would
+//! cost a wake-up each. A client that does not read must not block the loop. After a short timeout, a background thread
+//! therefore takes over until everything is written or the client is disconnected.
 
 pub mod reply;
 
@@ -21,14 +20,15 @@ use crate::node::threads::start;
 use crate::text::unpoisoned;
 use reply::Reply;
 
+/// Orders, buffers and writes the replies of one connection.
 pub struct Answers {
     stream: Arc<TcpStream>,
     /// Closed while a fault pauses the node.
     gate: Gate,
-    /// Requests whose answers are not written yet.
+    /// Number of requests whose replies have not been written.
     unanswered: Arc<AtomicUsize>,
     state: Mutex<AnswersState>,
-    /// Answers were written, or the connection was closed.
+    /// Signaled when replies have been written or the connection is closed.
     written: Condvar,
 }
 
@@ -36,27 +36,28 @@ pub struct Answers {
 struct AnswersState {
     /// The number of the latest request.
     asked: u64,
-    /// The latest request whose answer is in `text` or was written.
+    /// The number of the latest request whose reply is buffered or written.
     answered: u64,
-    /// Answers that came before the answer to an earlier request.
+    /// Replies that are waiting for the reply to an earlier request.
     early: BTreeMap<u64, Reply>,
-    /// Answers still to write.
+    /// Encoded replies not yet written.
     text: String,
-    /// The connection's thread waits until they are written.
+    /// Whether the connection's thread is waiting on `written`.
     waits: bool,
-    /// A separate thread writes.
     slow: bool,
     closed: bool,
 }
 
 impl Answers {
-    /// `unanswered` counts the requests under way: a connection with such a request is not idle.
+    /// Creates a writer. `unanswered` is shared with the connection's slot, which is not idle while requests are in
+    /// flight.
     pub fn new(stream: Arc<TcpStream>, gate: Gate, unanswered: Arc<AtomicUsize>) -> io::Result<Arc<Answers>> {
         stream.set_write_timeout(Some(LOOP_WRITE))?;
         Ok(Arc::new(Answers { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() }))
     }
 
-    /// The number for the next request. Waits while too many are unanswered. An error: the connection is closed.
+    /// Allocates the next request number, blocking while too many requests are in flight. Fails if the connection is
+    /// closed.
     pub fn ask(&self) -> io::Result<u64> {
         let mut state = self.wait_for(PIPELINED_REQUESTS - 1)?;
         state.asked += 1;
@@ -64,7 +65,7 @@ impl Answers {
         Ok(state.asked)
     }
 
-    /// Waits until all answers are written. An error: the connection is closed.
+    /// Waits until all replies are written. Fails if the connection is closed.
     pub fn settle(&self) -> io::Result<()> {
         self.wait_for(0).map(drop)
     }
@@ -78,8 +79,8 @@ impl Answers {
         if state.closed { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(state) }
     }
 
-    /// Takes an answer. True: it is the first of this turn, so the caller must call [`Answers::write`] at the end of
-    /// the turn.
+    /// Adds the reply to request `number`. Returns `true` if the buffer has become non-empty, in which case the caller
+    /// must call [`ReplyWriter::write`] at the end of the iteration.
     pub fn give(&self, number: u64, reply: Reply) -> bool {
         let mut state = self.lock();
         let nothing_before = state.text.is_empty();
@@ -100,7 +101,8 @@ impl Answers {
         nothing_before && !state.text.is_empty()
     }
 
-    /// Writes what the socket takes at once. False: the socket was full, and the caller had to wait for it.
+    /// Writes the buffered replies. Returns `false` if the socket was full, which blocks the caller briefly and leaves
+    /// the rest to a background thread.
     pub fn write(self: &Arc<Answers>) -> bool {
         let mut state = self.lock();
         if state.slow || state.closed || state.text.is_empty() {
@@ -147,7 +149,7 @@ impl Answers {
     fn all_written(&self, state: &mut AnswersState) {
         self.unanswered.store((state.asked - state.answered) as usize, Ordering::Release);
         state.text.clear();
-        // A waiting client must not keep the memory of its largest burst.
+        // Release the memory of a large burst, since the client may now stay idle.
         state.text.shrink_to(4096);
         self.wake(state);
     }
@@ -155,7 +157,7 @@ impl Answers {
     fn close(&self, state: &mut AnswersState) {
         state.closed = true;
         state.text = String::new();
-        // The connection's thread reads the end of the stream, and ends.
+        // The connection's thread reads EOF and exits.
         let _ = self.stream.shutdown(Shutdown::Both);
         self.wake(state);
     }
@@ -171,7 +173,7 @@ impl Answers {
     }
 }
 
-/// Writes the answers of one turn. The caller waits for one full socket at most: then another thread writes the rest.
+/// Writes the replies of one iteration. After the first full socket, another thread serves the remaining writers.
 pub fn write_all(answers: &[Arc<Answers>]) {
     for (next, answer) in (1..).zip(answers) {
         if !answer.write() && next < answers.len() {
@@ -219,7 +221,7 @@ mod tests {
     #[test]
     fn a_client_that_does_not_read_holds_up_nobody_and_gets_all_when_it_reads() -> io::Result<()> {
         let (caller, answers) = pair()?;
-        // Far more than two sockets hold. The client does not read, and this thread, as the loop's, goes on.
+        // Write until the socket buffers are full. This thread stands in for the raft loop and must not block.
         let long = "x".repeat(60_000);
         let mut number = 0;
         while !answers.lock().slow {
@@ -235,7 +237,7 @@ mod tests {
         Ok(())
     }
 
-    /// A full socket hands the rest of the turn to another thread: every other client still gets its answer.
+    /// After a full socket, another thread takes over, so every other client still gets its reply.
     #[test]
     fn clients_that_do_not_read_hold_up_no_answer_of_the_same_turn() -> io::Result<()> {
         let callers: Vec<_> = (0..4).map(|_| pair()).collect::<io::Result<_>>()?;

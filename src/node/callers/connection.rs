@@ -1,7 +1,8 @@
-//! A connection thread: one for each caller, who is a peer if the first line is a `hello`, and a client otherwise.
+//! The thread that serves one inbound connection. A connection that starts with `hello` is from a peer, and any other
+//! is from a client.
 //!
-//! This file reads the messages of peers; `client` serves clients, and `lab_client` those that speak HTTP. A caller
-//! that sends nonsense gets one `error` line that says what was expected, and the connection is closed.
+//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the sender gets
+//! one `error` line that states what was expected, and the connection is closed.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
@@ -26,8 +27,8 @@ use crate::wire::linger::linger;
 use crate::wire::peer::{arriving_term, decode, decode_hello};
 use crate::wire::slots::Slot;
 
-/// Serves one connection to its end. No `slot`: those for clients are taken, and only a peer is welcome. `present` is
-/// dropped when the caller turns out to be a peer, who does not take a client's slot.
+/// Serves a connection until it closes. If `slot` is `None`, all client slots are taken and only a peer is accepted.
+/// `client_counter` is dropped after a peer's handshake, because peers do not count against the client limit.
 pub fn serve(caller: &Caller, slot: Option<Slot>, present: Arc<()>) {
     let (node, stream) = (&caller.node, &caller.stream);
     let kept_for_peers = slot.is_none();
@@ -54,7 +55,7 @@ pub fn serve(caller: &Caller, slot: Option<Slot>, present: Arc<()>) {
                 reader.trust();
                 peer(caller, &mut reader, hello);
             }
-            // A fault cuts the peer off, so it gets no answer.
+            // The peer has disconnected, or a fault has cut the link. Send no reply.
             Ok(None) => {}
             Err((code, text)) => turn_away(caller, code, &text),
         }
@@ -66,8 +67,8 @@ pub fn serve(caller: &Caller, slot: Option<Slot>, present: Arc<()>) {
     }
 }
 
-/// Checks a hello and answers it with this node's own. `None`: a fault cuts the peer off, or it has closed the
-/// connection.
+/// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
+/// cut the link.
 fn greet(caller: &Caller, reader: &mut LineReader<Patient>) -> Result<Option<Hello>, (ErrorCode, String)> {
     let node = &caller.node;
     let hello = match reader.read() {
@@ -109,7 +110,7 @@ fn greet(caller: &Caller, reader: &mut LineReader<Patient>) -> Result<Option<Hel
     Ok(Some(hello))
 }
 
-/// A peer's connection: its messages go to the loop, nothing comes back.
+/// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
 fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
     let node = &caller.node;
     let Some(link) = node.links.get(&hello.node) else { return };
@@ -120,7 +121,7 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
     }
     let mut shown = Instant::now();
     let wrong = loop {
-        // A long message is arriving over a slow link. The loop must know that its sender is alive.
+        // While a long message arrives over a slow link, tell the raft loop that the sender is alive.
         while let Ok(false) = reader.advance() {
             node.gate.pass();
             if shown.elapsed() >= ARRIVING_EVERY
@@ -134,7 +135,7 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
         }
         let line = match reader.read() {
             Ok(Line::Complete(line)) => line,
-            // A peer that is killed leaves half a message behind. That is no error.
+            // A killed peer may leave a partial message, which is not an error.
             Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => break None,
             Err(error) => break Some(error.to_string()),
         };
@@ -144,8 +145,8 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
         }
         link.heard();
         let input = if line.starts_with("hello ") {
-            // The peer says hello again because it has learned its cluster, or that it was readmitted. This node must
-            // know that, and a follower may send it nothing else for long.
+            // The peer resends its hello when it learns its cluster ID or is readmitted. Forward it now, because a
+            // follower may send nothing else for a long time.
             match decode_hello(line) {
                 Ok(again) if (again.node, again.disk.id) == (hello.node, hello.disk.id) => {
                     hello = again;
@@ -172,8 +173,8 @@ fn peer(caller: &Caller, reader: &mut LineReader<Patient>, mut hello: Hello) {
     }
 }
 
-/// Two processes run as the same node. Which one is wrong only a person knows, so both are named, here and to the one
-/// that is turned away now.
+/// Rejects one of two processes that run as the same node. Only the operator knows which one is legitimate, so the
+/// error names both. It is logged and sent on `stream`.
 fn refuse_rival(caller: &Caller, hello: &Hello, stream: Arc<TcpStream>) {
     let (node, disk) = (hello.node, hello.disk.id);
     let other = stream.peer_addr().map_or("an unknown address".to_owned(), |address| address.to_string());
@@ -191,7 +192,7 @@ fn refuse_rival(caller: &Caller, hello: &Hello, stream: Arc<TcpStream>) {
 fn turn_away(caller: &Caller, code: ErrorCode, text: &str) {
     let shown = format!("hello from {} refused: {text}", caller.from);
     match code {
-        // The peer causes this error with each attempt to connect. `about` lets the loop count the repeats.
+        // This error recurs on every connection attempt. The key lets the raft loop count the repeats.
         ErrorCode::OtherIdentity => {
             caller.node.inbox.push(Incoming::Error { about: caller.about(text), text: shown });
         }

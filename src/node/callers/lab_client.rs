@@ -1,7 +1,7 @@
-//! The lab's own client is a Python program that speaks XML-RPC over HTTP. A node answers its two calls.
+//! Serves the two XML-RPC methods used by the lab's Python client.
 //!
-//! `leader_receive_log` takes the same way as an `append` line; `is_leader` asks for the status. Python sends a call
-//! again if the connection closes without an answer. So each call that has reached the loop gets one.
+//! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. Python resends a call if
+//! the connection closes without a response, so every call that reaches the raft loop gets one.
 
 use super::caller::{Caller, Replies};
 use crate::http::xml_rpc::{self, MethodCall, Value};
@@ -14,19 +14,19 @@ use crate::wire::client::{Answer, Request};
 use crate::wire::lines::Budget;
 use crate::wire::slots::Slot;
 
-/// The answer to a person who opens the port in a browser.
+/// The response to opening the port in a browser.
 const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open the address that \
  `docker compose up` or `client cluster` prints";
 
-/// Serves a connection that began with these bytes of a request.
+/// Serves an HTTP connection. `prefix` holds the bytes already read from it.
 pub fn serve(caller: &Caller, begun: Vec<u8>, slot: &Slot) {
-    // A client that has gone needs no answer.
+    // An error means that the client has disconnected.
     let _ = server::talk(&caller.stream, begun, &LabClient(caller), slot);
 }
 
 struct LabClient<'a>(&'a Caller);
 
-/// Memory for a long call, until this is dropped.
+/// Memory reserved for the body of a long call, released on drop.
 struct CallMemory<'a> {
     lines: &'a Budget,
     bytes: usize,
@@ -79,7 +79,8 @@ impl<'a> Service for LabClient<'a> {
 }
 
 impl LabClient<'_> {
-    /// Waits for the loop's answer: does the node lead, or is the string committed?
+    /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
+    /// string was committed (for an append).
     fn ask(&self, request: Request) -> bool {
         match self.0.ask(request, &Replies::new()) {
             Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,

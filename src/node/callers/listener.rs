@@ -1,4 +1,4 @@
-//! The listening thread: accepts, counts, and gives each caller a connection thread.
+//! The listener thread, which accepts connections, enforces the connection limit and spawns a thread for each.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::node::shared::Shared;
 use crate::node::threads;
 use crate::wire::slots::Slots;
 
-/// The error codes for "no more files may be open": by this process, or by all.
+/// `EMFILE` and `ENFILE`: the process or the system has run out of file descriptors.
 const NO_FILES: [i32; 2] = [24, 23];
 
-/// Starts the thread `listener`.
+/// Starts the `listener` thread.
 pub fn start(listener: TcpListener, node: Arc<Shared>) -> Result<(), String> {
     let slots = Slots::new(clients_for(open_files_limit()));
     threads::start("listener", LARGE_STACK, move || accept_for_ever(&listener, &node, &slots)).map(drop)
@@ -26,14 +26,13 @@ pub fn start(listener: TcpListener, node: Arc<Shared>) -> Result<(), String> {
 
 fn accept_for_ever(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
     let (crowd, mut number) = (Crowd::new(), 0u64);
-    // Each caller that is not known to be a peer holds a clone of this, so the number of clones counts them.
+    // Every connection not yet identified as a peer holds a clone, so the reference count tracks their number.
     let present = Arc::new(());
     loop {
         let (stream, from) = match listener.accept() {
             Ok(accepted) => accepted,
             Err(error) => {
-                // The caller is gone already, or there is no descriptor for it: accept would fail again at once, and
-                // spin.
+                // The client has disconnected, or no descriptor is available. Sleep before retrying to avoid spinning.
                 if error.raw_os_error().is_some_and(|code| NO_FILES.contains(&code)) {
                     slots.make_room();
                     let text = format!("cannot accept a connection: {error}; help: check ulimit -n");
@@ -49,7 +48,7 @@ fn accept_for_ever(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots
         let slot = slots.take(&caller.stream);
         let crowded = || Arc::strong_count(&present) > slots.most() + PEER_SLOTS;
         if slot.is_some() && crowded() {
-            // Idle connections were closed to make room, and their threads are about to end.
+            // Idle connections have been evicted. Give their threads time to exit.
             thread::sleep(LEAVE_PAUSE);
         }
         if crowded() {
@@ -59,7 +58,7 @@ fn accept_for_ever(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots
         let (theirs, present) = (caller.clone(), present.clone());
         let name = format!("conn-{}", number % 10_000_000_000);
         if let Err(why) = threads::start(&name, CONNECTION_STACK, move || connection::serve(&theirs, slot, present)) {
-            // Peers need threads too, so an idle client must go.
+            // Evict an idle client, so that peers can still get a thread.
             refuse_quickly(&caller, &why);
             slots.make_room();
             thread::sleep(ACCEPT_PAUSE);
@@ -67,25 +66,25 @@ fn accept_for_ever(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots
     }
 }
 
-/// The listener must not wait for a caller: bytes that do not fit into the socket are lost.
+/// Refuses a connection with a short write timeout, because the listener must not block. The error may be truncated.
 fn refuse_quickly(caller: &Caller, why: &str) {
     if caller.stream.set_write_timeout(Some(Duration::from_millis(10))).is_ok() {
         caller.refuse(why);
     }
 }
 
-/// How many clients may be connected, given how many files may be open (`ulimit -n`).
+/// Returns the client limit for the given open file limit (`ulimit -n`).
 fn clients_for(open_files: usize) -> usize {
     const FEWEST: usize = 8;
     MAX_CLIENTS.min(open_files.saturating_sub(OTHER_FILES + PEER_SLOTS)).max(FEWEST)
 }
 
-/// The soft limit on open files, where the system shows it; std has no call for it.
+/// Returns the soft limit on open files. Reads it from /proc, because std has no API for it.
 fn open_files_limit() -> usize {
     let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
     let soft = line.and_then(|rest| rest.split_whitespace().next()).and_then(|soft| soft.parse().ok());
-    // Other systems: 256, which macOS gives to a shell, the lowest common value.
+    // Without /proc, assume the lowest common value: the macOS default of 256.
     soft.unwrap_or(256)
 }
 

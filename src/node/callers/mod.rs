@@ -1,5 +1,5 @@
-//! Who connects to this node: a thread for each caller reads what it says, and puts it into the inbox of the raft loop.
-//! This module touches neither the algorithm nor the disk.
+//! Inbound connections. One thread per connection reads requests or peer messages and forwards them to the raft loop's
+//! inbox. This module accesses neither the Raft state nor the disk.
 
 mod caller;
 mod client;

@@ -1,4 +1,4 @@
-//! How long a caller may take to send a line.
+//! Enforces a deadline on each line read from an inbound connection.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
@@ -7,31 +7,31 @@ use std::time::{Duration, Instant};
 use crate::node::limits::{HELLO_TIMEOUT, LINE_TIMEOUT, MESSAGE_TIMEOUT};
 use crate::wire::slots::Slot;
 
-/// A stream that waits for ever between lines, but not in the middle of one. Between lines its slot may be given to
-/// another caller.
+/// A reader that times out within a line, but waits indefinitely between lines. Between lines the connection is idle,
+/// and may be evicted to free its slot.
 pub struct Patient<'a> {
     stream: &'a TcpStream,
     slot: Option<Slot>,
-    /// How long a line may take: a peer's messages may be long. Its bytes may pause for [`LINE_TIMEOUT`].
+    /// Time allowed for a complete line, which is longer for peers. Each read is also limited to [`LINE_TIMEOUT`].
     longest: Duration,
-    /// When the line under way must be whole.
+    /// Deadline for the current line, or `None` between lines.
     whole_by: Option<Instant>,
     timeout_set: bool,
 }
 
 impl<'a> Patient<'a> {
-    /// Without a slot the first line must come soon.
+    /// Creates a reader. Without a slot, the first line must arrive within [`HELLO_TIMEOUT`].
     pub fn new(stream: &'a TcpStream, slot: Option<Slot>) -> Patient<'a> {
         let whole_by = slot.is_none().then(|| Instant::now() + HELLO_TIMEOUT);
         Patient { stream, slot, longest: LINE_TIMEOUT, whole_by, timeout_set: false }
     }
 
-    /// The caller's slot, if it has one: something else serves the connection from here on.
+    /// Takes the connection's slot, for handing the connection over to another handler.
     pub fn give_slot(&mut self) -> Option<Slot> {
         self.slot.take()
     }
 
-    /// The caller is a peer: it gives its slot to a client, and its messages may be long.
+    /// Releases the client slot and switches to the longer timeout for peer messages.
     pub fn becomes_a_peer(&mut self) {
         (self.slot, self.longest) = (None, MESSAGE_TIMEOUT);
         self.whole_by = self.whole_by.map(|_| Instant::now() + MESSAGE_TIMEOUT);
@@ -54,7 +54,7 @@ impl Read for Patient<'_> {
         if idle.is_some_and(|slot| !slot.busy()) {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
-        // The line under way began in these bytes, or before them.
+        // Clear the deadline at the end of a line, keep it within a line, and reset it when a new line starts.
         let bytes = &buffer[..count];
         self.whole_by = match self.whole_by {
             _ if bytes.ends_with(b"\n") => None,
@@ -108,7 +108,7 @@ mod tests {
         patient.becomes_a_peer();
         let whole_by = patient.whole_by;
         assert!(whole_by > Some(Instant::now() + LINE_TIMEOUT), "it may take longer than a client's line");
-        // More bytes do not hold off the end of the message.
+        // Further bytes do not extend the deadline.
         caller.write_all(b"x")?;
         assert_eq!(patient.read(&mut buffer)?, 1);
         assert_eq!(patient.whole_by, whole_by);

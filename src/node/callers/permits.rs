@@ -1,7 +1,7 @@
-//! How many large answers may be under way together, over all connections.
+//! A semaphore that limits the number of page replies in flight across all connections.
 //!
-//! A reader takes a permit before it asks. So the loop never has more questions for pages than there are permits, and
-//! the memory of all pages has a limit. A slow reader is cut off only if others wait for its permit.
+//! A client acquires a permit before it requests a page. This bounds both the raft loop's work and the memory used by
+//! pages. A slow client is disconnected only if others are waiting for a permit.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct PermitsState {
     waiting: usize,
 }
 
-/// One permit; dropping it gives it back.
+/// A permit, released on drop.
 #[derive(Debug)]
 pub struct Permit(Arc<Permits>);
 
@@ -29,7 +29,7 @@ impl Permits {
         Arc::new(Permits { state: Mutex::new(PermitsState { left: count, waiting: 0 }), freed: Condvar::new() })
     }
 
-    /// Waits for a permit, but not longer than this.
+    /// Waits for a permit. Returns `None` on timeout.
     pub fn take(self: &Arc<Permits>, patience: Duration) -> Option<Permit> {
         let mut state = self.lock();
         state.waiting += 1;
@@ -46,7 +46,7 @@ impl Permits {
 }
 
 impl Permit {
-    /// Does another reader wait for it?
+    /// Returns whether another client is waiting for a permit.
     pub fn is_wanted(&self) -> bool {
         self.0.lock().waiting > 0
     }

@@ -1,7 +1,7 @@
-//! The text of the log output, in one buffer for all its readers: standard output and the watchers.
+//! The buffer of log output, shared by standard output and all watchers.
 //!
-//! Each reader has a position, counted in bytes since the node's start. The buffer keeps what a reader still needs, and
-//! the last [`PAST_BYTES`] for new watchers.
+//! Each reader has a position, in bytes since startup. The buffer retains all unread lines, and the last
+//! [`HISTORY_BYTES`] for new watchers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,9 +12,9 @@ pub type ReaderId = u64;
 pub const STDOUT: ReaderId = 0;
 
 pub struct LineBuffer {
-    /// Whole lines.
+    /// The buffered output. Contains only complete lines.
     text: VecDeque<u8>,
-    /// The position of the first of these bytes.
+    /// The position of the first byte of `text`.
     start: u64,
     positions: BTreeMap<ReaderId, u64>,
     last_reader: ReaderId,
@@ -26,7 +26,7 @@ impl LineBuffer {
         LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader: STDOUT }
     }
 
-    /// Adds a line with its newline.
+    /// Appends a line, which must include its newline.
     pub fn push(&mut self, line: &str) {
         if self.text.len() + line.len() > self.text.capacity() {
             self.trim();
@@ -34,8 +34,8 @@ impl LineBuffer {
         self.text.extend(line.as_bytes());
     }
 
-    /// Adds a watcher, at the end or before the recent lines. Also returns how many lines it finds. If there are
-    /// [`MAX_WATCHERS`], the oldest is removed.
+    /// Adds a watcher at the start of the history or at the end of the buffer. Returns its ID and the number of lines
+    /// it can already read. Evicts the oldest watcher if there are [`MAX_WATCHERS`].
     pub fn add_watcher(&mut self, past: bool) -> (ReaderId, u64) {
         if self.positions.len() > MAX_WATCHERS
             && let Some(oldest) = self.positions.keys().nth(1).copied()
@@ -52,8 +52,8 @@ impl LineBuffer {
         self.positions.remove(&watcher);
     }
 
-    /// Copies the reader's next lines to `out`: about `most` bytes, or all if there are fewer. `None`: this watcher was
-    /// removed. Otherwise, whether the reader has reached the end.
+    /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns whether the reader has reached the
+    /// end, or `None` if it was removed.
     pub fn read(&mut self, reader: ReaderId, most: usize, out: &mut Vec<u8>) -> Option<bool> {
         let from = (self.positions.get(&reader)? - self.start) as usize;
         let to = self.next_line(from + most);
@@ -74,7 +74,7 @@ impl LineBuffer {
         let unneeded = needed.fold(self.start_of_past(), usize::min);
         self.text.drain(..unneeded);
         self.start += unneeded as u64;
-        // A burst must not keep its memory for ever.
+        // Release the memory of a past burst.
         if self.text.len() <= PAST_BYTES {
             self.text.shrink_to(2 * PAST_BYTES);
         }
@@ -84,7 +84,7 @@ impl LineBuffer {
         self.next_line(self.text.len().saturating_sub(PAST_BYTES))
     }
 
-    /// The first index from `at` on where a line starts, or the end.
+    /// Returns the index of the first line that starts at or after `at`, or the length of the buffer.
     fn next_line(&self, at: usize) -> usize {
         (at..self.text.len()).find(|at| *at == 0 || self.text[at - 1] == b'\n').unwrap_or(self.text.len())
     }

@@ -1,5 +1,5 @@
-//! CLIENT lines come at a person's pace. What repeats is logged once, then with a count. Above that pace, the node
-//! counts the rest and logs one line for all.
+//! Rate-limits CLIENT lines to keep the log output readable. A repeated line is logged once, and later with a count.
+//! Lines beyond the limit per second are counted and summarized in one line.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLines {
     repeated: Complaints,
-    /// When the present second began.
+    /// Start of the current one-second window.
     second: Duration,
-    /// How many lines came in that second, also those that were left out.
+    /// Number of lines in that window, including those over the limit.
     lines: u32,
 }
 
@@ -19,7 +19,7 @@ impl ClientLines {
         ClientLines { repeated: Complaints::default(), second: now, lines: 0 }
     }
 
-    /// What to log of this line, if anything. Lines are the same if they are `about` the same.
+    /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.
     pub fn say(&mut self, now: Duration, about: &str, text: &str) -> Option<String> {
         if self.lines <= CLIENT_EVENTS_PER_SECOND && self.is_over(now) {
             (self.second, self.lines) = (now, 0);
@@ -30,7 +30,7 @@ impl ClientLines {
         text
     }
 
-    /// Lines with the count of those that were left out, once their second is over.
+    /// Returns summaries of the suppressed lines whose window has expired.
     pub fn left_out(&mut self, now: Duration) -> Vec<String> {
         let mut lines: Vec<_> = self.repeated.overdue(now).collect();
         if self.lines > CLIENT_EVENTS_PER_SECOND && self.is_over(now) {
@@ -40,7 +40,7 @@ impl ClientLines {
         lines
     }
 
-    /// The same for all lines that were left out until now.
+    /// Returns summaries of all suppressed lines, without waiting for their windows to expire.
     pub fn flush(&mut self) -> Vec<String> {
         let lines = self.repeated.flush().collect::<Vec<_>>().into_iter().chain(self.above_the_pace()).collect();
         self.lines = self.lines.min(CLIENT_EVENTS_PER_SECOND);

@@ -1,4 +1,4 @@
-//! A process that dies as by `kill -9`, and perhaps starts again.
+//! Implements the `crash` fault: exits as if by `kill -9`, and optionally restarts.
 
 use std::process::{Command, exit};
 use std::thread;
@@ -9,10 +9,10 @@ use crate::wire::fault::MAX_ABSENCE;
 
 /// The exit code after `kill -9`, as shells and Docker show it.
 const KILLED: i32 = 137;
-/// This variable says to a process that replaces a crashed one how many milliseconds to stay away.
+/// Environment variable that tells a restarted process how many milliseconds to sleep before it starts up.
 const BACK_AFTER_MS: &str = "RAFT_LAB_BACK_AFTER_MS";
 
-/// Ends the process. With `back_after` it starts `again`, and stays away for that time.
+/// Exits the process. If `restart_after` is set, runs `restart_command` in its place, which starts up after that delay.
 pub fn crash(again: fn() -> Command, back_after: Option<Duration>) -> ! {
     match back_after {
         None => exit(KILLED),
@@ -20,8 +20,8 @@ pub fn crash(again: fn() -> Command, back_after: Option<Duration>) -> ! {
     }
 }
 
-/// Replaces this process with a new one of the same program, arguments and process number. That closes all files and
-/// sockets; only the standard streams stay. Returns why it failed.
+/// Replaces this process using `exec`, with the same program, arguments and PID. This closes all files and sockets
+/// except the standard streams. Returns an error message on failure.
 #[cfg(unix)]
 fn start_again(mut program: Command, after: Duration) -> String {
     use std::os::unix::process::CommandExt;
@@ -36,7 +36,7 @@ fn start_again(_: Command, _: Duration) -> String {
     "automatic restart is not supported on this system".to_string()
 }
 
-/// Stays away if this process has replaced a crashed one. Returns for how long.
+/// Sleeps for the requested downtime if this process was restarted by a crash fault, and returns that time.
 pub fn stay_away() -> Option<Duration> {
     let millis = std::env::var(BACK_AFTER_MS).ok()?.parse().ok()?;
     let time = Duration::from_millis(millis).min(MAX_ABSENCE);

@@ -1,5 +1,5 @@
-//! How this node sends to the others: a connection and a thread for each peer, and the faults between them. This module
-//! takes what the loop hands over, and never looks at the algorithm's state.
+//! Outbound communication with peers: one connection and one sender thread per peer, plus injected link faults. This
+//! module sends messages for the raft loop and never accesses the Raft state.
 
 pub mod delayed;
 pub mod faults;

@@ -1,14 +1,15 @@
-//! Two processes that run as the same node, with copies of one data directory. Nothing that they say tells them apart.
-//! But each replaces the other's connection again and again.
+//! Detects two processes that run as the same node, using copies of one data directory. Their hellos are identical, but
+//! they keep replacing each other's connection.
 
 use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// This many open connections must be replaced in a row: after a cut of the network, one process may replace its own.
+/// Consecutive replacements of open connections that indicate a duplicate. After a network partition, a single process
+/// may replace its own connection.
 const IN_A_ROW: u32 = 3;
-/// A connection that has lasted longer was not replaced by a rival. If the ends of connections get lost on their way,
-/// one process seems to replace its own; but it keeps each of them at least this long.
+/// Replacing a connection of at least this age does not count. If close notifications are lost, a single process also
+/// appears to replace open connections, but it keeps each one at least this long.
 const LASTED: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -17,10 +18,10 @@ pub struct Rivals {
 }
 
 impl Rivals {
-    /// A new connection of the peer replaces this one, which was made `age` ago. Is another process at its other end?
+    /// Records that `old`, opened `age` ago, is being replaced. Returns whether it belongs to a second process.
     pub fn has_one_at(&mut self, old: &TcpStream, age: Duration) -> bool {
-        // A process closes its connection before it makes the next one. The old connection ends now, so its reader may
-        // see that the socket does not block any more.
+        // A single process closes its connection before it opens the next, so check whether `old` is still open. It is
+        // about to be closed, so making it non-blocking does no harm to its reader.
         let next = old.set_nonblocking(true).and_then(|()| old.peek(&mut [0]));
         match next {
             Err(error) if error.kind() == ErrorKind::WouldBlock && age < LASTED => self.replaced += 1,
@@ -49,7 +50,7 @@ mod tests {
             let (near, far) = connect();
             let kept = (!closed).then_some(near);
             if closed {
-                // The end of the connection may take a moment.
+                // Wait until the close has arrived.
                 far.peek(&mut [0]).expect("the end");
             }
             let found = rivals.has_one_at(&far, age);
