@@ -1,4 +1,5 @@
-//! `client append`: strings at the end of the lab's log, or of the list of a key, each exactly once.
+//! `client append`: appends strings to the replicated log, or to the list stored under a key. Retries never append a
+//! string twice.
 
 use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};

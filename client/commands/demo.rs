@@ -1,4 +1,4 @@
-//! `client demo`: waits for a leader, and appends a few strings.
+//! `client demo`: waits for a leader and appends five sample strings.
 
 use std::env;
 use std::io::{self, IsTerminal};

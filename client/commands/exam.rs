@@ -1,4 +1,4 @@
-//! `client exam`: tests a student's Python file.
+//! `client exam`: tests a student's Python node.
 
 use crate::exam;
 use crate::terminal::options::{Command, Needs};

@@ -1,4 +1,4 @@
-//! `client get`: the list of a key.
+//! `client get`: prints the list stored under a key.
 
 use std::sync::Arc;
 

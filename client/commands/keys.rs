@@ -1,4 +1,4 @@
-//! `client keys`: the keys that have a list.
+//! `client keys`: lists all keys and the length of each key's list.
 
 use crate::reach::pages::{ANY_LENGTH, Pages, own_copy_help};
 use crate::terminal::options::{Arguments, Command, Needs, Options};

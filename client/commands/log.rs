@@ -1,4 +1,4 @@
-//! `client log`: the committed strings, in order.
+//! `client log`: prints the committed strings in log order.
 
 use std::thread;
 use std::time::{Duration, Instant};

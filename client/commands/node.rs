@@ -1,4 +1,5 @@
-//! `client node`: its entry in the help. `main` passes the arguments to the node's own parser, before any other.
+//! The help entry for `client node`. The command does not run from here: `main` passes its arguments directly to the
+//! node's own parser.
 
 use crate::terminal::options::{Command, Needs};
 use crate::terminal::output::Failure;

@@ -1,4 +1,4 @@
-//! `client put`: the list of a key, exactly once.
+//! `client put`: replaces the list stored under a key. Retries never apply the write twice.
 
 use raft_lab::session::change::Change;
 use raft_lab::types::WriteKind;

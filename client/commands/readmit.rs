@@ -1,4 +1,4 @@
-//! `client readmit`: after a node has lost its disk, makes the others trust it with its new one.
+//! `client readmit`: makes the cluster trust a node again after its disk was lost and replaced.
 
 use std::thread;
 use std::time::Duration;

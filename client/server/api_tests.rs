@@ -1,4 +1,4 @@
-//! Paths, keys and the checks of the caller.
+//! Tests for routing, key decoding and request validation.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Holds the state that the handlers of all ports share.
+//! The state shared by the HTTP handlers of all ports.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! Opens the ports of the HTTP server, as `--bind`, `--http-base` and `--host` specify.
+//! Opens the HTTP server's ports, and parses the flags `--bind`, `--http-base` and `--host`.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};

@@ -1,4 +1,4 @@
-//! Pools idle connections and sessions, so that a request need not open new ones.
+//! Pools idle connections and sessions for reuse by later requests.
 
 use std::sync::Mutex;
 

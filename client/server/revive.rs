@@ -1,4 +1,4 @@
-//! Restarts a stopped node, or tells the user how to do it.
+//! Restarts a stopped node, or tells the user how to restart it.
 
 use raft_lab::types::NodeId;
 

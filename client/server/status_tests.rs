@@ -1,4 +1,4 @@
-//! The names of the status fields, and the sentences about them.
+//! Tests for the names and explanations of the status fields.
 
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{EntryId, NodeId};

@@ -1,5 +1,5 @@
-//! The levels of the page, and which of them a story plays. Only commands and goals are compared, so old links still
-//! work after a text was corrected.
+//! Defines the page's levels (puzzles), and identifies the level that a story belongs to. Only commands and goals are
+//! compared, so saved links keep working when a level's description is edited.
 
 use raft_lab::play::{Instruction, Line, Story};
 use raft_lab::text::shorten;

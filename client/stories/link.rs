@@ -1,7 +1,7 @@
-//! A story in the address of the page, after `#`: `story.lab.3..timer.1..deliver.1-to-2`.
+//! Encodes a story as a URL fragment, and decodes it: `story.lab.3..timer.1..deliver.1-to-2`.
 //!
-//! It has only letters, digits, `.`, `-` and `_`: mail programs, chats and wikis cut off a link at other characters, or
-//! change them. `..` ends a line, `.` is a space, `-to-` is `->`, and `_22` is the byte 22 (hexadecimal).
+//! The encoding uses only letters, digits, `.`, `-` and `_`, because mail clients, chats and wikis truncate or alter
+//! links at other characters. `..` ends a line, `.` is a space, `-to-` is `->`, and `_22` is the byte 0x22.
 
 use super::NamedStory;
 

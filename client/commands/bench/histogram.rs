@@ -1,4 +1,4 @@
-//! Latencies, counted in buckets. So ten million operations take no more memory than ten.
+//! A latency histogram with logarithmic buckets, so that memory use does not depend on the number of operations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The output of `client cluster`. A pipe or a file gets whole lines. A terminal gets the short rows of `client watch`,
-//! and the whole lines go into a log file.
+//! Writes the output of `client cluster`. A pipe or file receives the full log lines. A terminal shows the short rows
+//! of `client watch`, and the full lines are saved to a temporary file.
 
 use std::env;
 use std::fs::File;

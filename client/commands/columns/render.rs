@@ -1,4 +1,4 @@
-//! Prints the rows as text: the time, then a column for each node.
+//! Renders the table as text: a time column, followed by one column per node.
 
 use raft_lab::event::paint;
 use raft_lab::text::{TimeOfDay, lasting};

@@ -1,4 +1,4 @@
-//! Parses the times of `--from` and `--to`, and formats the times in the rows.
+//! Parses the values of `--from` and `--to`, and formats times in the same syntax.
 
 use std::time::Duration;
 

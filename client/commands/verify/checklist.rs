@@ -1,4 +1,4 @@
-//! Looks for each item of the lab's checklist in a run, and finds the line that shows it.
+//! Evaluates the lab's checklist: for each item, finds the log lines that demonstrate it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Describes which lines are missing from the logs, or were changed.
+//! Describes holes in the log output: lines that are missing or may have been altered.
 
 use raft_lab::verify::logs::{Hole, Logs};
 

@@ -1,4 +1,4 @@
-//! Formats the report of `client verify`, so that it fits on one screen.
+//! Formats the report of `client verify`, which is meant to fit on one screen.
 
 use std::fmt::Write;
 

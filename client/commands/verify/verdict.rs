@@ -1,4 +1,4 @@
-//! Decides the last line of the report, and the exit code.
+//! Computes the overall verdict: the last line of the report, and the exit code.
 
 use std::collections::BTreeSet;
 

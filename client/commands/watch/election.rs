@@ -1,4 +1,4 @@
-//! Finds the last election in the lines that the nodes remember.
+//! Finds the start of the most recent election in the log lines that the nodes have buffered.
 
 use raft_lab::event::{Event, Fact};
 use raft_lab::types::Role;

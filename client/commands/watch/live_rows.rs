@@ -1,6 +1,6 @@
-//! Writes the rows for a terminal. The rows that still count are the last ones, and are rewritten in place.
+//! Draws rows on a terminal. Rows whose counts can still grow stay at the bottom and are redrawn in place.
 //!
-//! No control code here changes a mode of the terminal, so it stays usable however the program ends.
+//! None of the escape sequences changes a terminal mode, so the terminal stays usable even if the program is killed.
 
 use raft_lab::event::{Event, Fact, Source, paint};
 use raft_lab::text::{TimeOfDay, lasting};

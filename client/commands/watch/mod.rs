@@ -1,7 +1,7 @@
-//! `client watch`: the events of all nodes as they happen, in one order.
+//! `client watch`: merges the live events of all nodes into one ordered stream.
 //!
-//! `rows` makes them short for people, with `story_faults` and `uncommitted`. `live_rows` writes these rows for a
-//! terminal. There the output begins with the last election, which `election` finds. `restarted` is a filter.
+//! On a terminal, `rows` condenses the events (using `story_faults` and `uncommitted`), and `live_rows` draws the
+//! result, starting at the election that `election` finds. `restart_filter` implements `--restarted`.
 
 mod election;
 mod live_rows;

@@ -1,7 +1,7 @@
-//! `client watch --restarted`: selects the lines that `docker compose up` does not show.
+//! The filter for `client watch --restarted`, which selects the log lines that `docker compose up` does not show.
 //!
-//! Since version 2.39, Compose shows nothing more of a container that was stopped and started by hand. The service
-//! `lab` keeps running, so it repeats the lines of those nodes.
+//! Since version 2.39, Compose stops showing a container's output once the container has been stopped and restarted
+//! manually. The `lab` service keeps running, so it forwards the lines of those nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

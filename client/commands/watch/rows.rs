@@ -1,5 +1,7 @@
-//! The log for people: events become rows. A message is one row, at its sender. If several nodes log the same, they
-//! share a row. Heartbeats are counted, and so are the faults of a story. A pipe gets every line instead (`mod.rs`).
+//! Condenses events into short rows for a terminal. Output to a pipe bypasses this module (see `mod.rs`).
+//!
+//! A message is shown once, for its sender. Identical events from several nodes share a row. Consecutive heartbeats,
+//! and the faults of a story, are collapsed into a row with a count.
 
 use std::time::Duration;
 

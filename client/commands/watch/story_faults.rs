@@ -1,4 +1,5 @@
-//! Counts the FAULT lines with which a story, such as that of `split-vote`, moves messages one by one.
+//! Collapses the FAULT lines of a story into one row with a count. A story such as `split-vote` uses many faults to
+//! deliver messages one at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Remembers the strings of entries that a node may still remove: a TRUNCATE line has only their ids.
+//! Tracks the strings of uncommitted entries, so that a TRUNCATE row can show them. The log line only has entry IDs.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,5 @@
-//! Starts and kills the nodes of a scenario as processes on loopback, or connects to a cluster that the user names.
+//! Manages the nodes of a scenario: either a temporary cluster of local processes, or a running cluster that the user
+//! specifies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;

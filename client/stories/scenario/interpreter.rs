@@ -1,8 +1,8 @@
-//! Plays a story with processes, line by line.
+//! Executes a story on real node processes, line by line.
 //!
-//! As in virtual time, nothing moves unless the story moves it. So the timers of all nodes are off (the fault `timer
-//! off`), except in `run`. And if another line follows before the next `deliver`, the messages of the nodes wait (the
-//! fault `hold`).
+//! As in virtual time, the cluster only makes progress when the story says so. All timers are paused (with the fault
+//! `timer off`), except during `run`. Messages are held at their senders (with the fault `hold`), unless the next
+//! command delivers them all anyway.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,7 +1,8 @@
-//! Plays a story with real nodes, for `client scenario`, `client split-vote` and the page's button *Split vote*.
+//! Runs a story on real nodes, for `client scenario`, `client split-vote` and the page's *Split vote* button.
 //!
-//! `script` reads the story, and `interpreter` carries out its lines. `cast` starts the nodes. `stage` collects their
-//! log lines, sends faults and waits. `narrator` prints what happens. `split` writes the story of a split vote.
+//! `script` parses the story, and `interpreter` executes it. `nodes` starts the nodes or connects to them. `harness`
+//! collects their log lines, injects faults and waits for conditions. `narrator` prints the progress. `split` generates
+//! the story for a split vote.
 
 pub mod cast;
 pub mod interpreter;

@@ -1,4 +1,4 @@
-//! Prints a scenario: short paragraphs, each step, each claim, and the log lines that prove it.
+//! Prints the progress of a scenario: comments, steps, and each assertion with the log lines that prove it.
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};

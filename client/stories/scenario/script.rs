@@ -1,4 +1,4 @@
-//! Reads a story, and checks that processes can play it.
+//! Parses a story, and checks that it can run on real processes.
 
 use raft_lab::play::{self, Instruction, Line, Story};
 use raft_lab::text::number;

@@ -1,8 +1,8 @@
-//! Forces an election without a winner (§5.2), for `client split-vote` and for the page's button.
+//! Forces an election that no candidate wins (§5.2), for `client split-vote` and the page's *Split vote* button.
 //!
-//! It is a story like the others. The candidates ask for votes before any of them hears of another, and each voter
-//! hears its own candidate first. So the votes are shared evenly, and nobody has a majority without the vote of the old
-//! leader.
+//! The steps are generated as an ordinary story. All candidates request votes before any request is delivered, and each
+//! voter receives the request of its assigned candidate first. This spreads the votes evenly. The old leader receives
+//! no request, and no candidate reaches a majority without its vote.
 
 use std::time::{Duration, Instant};
 

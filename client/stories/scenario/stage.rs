@@ -1,5 +1,5 @@
-//! Collects the log lines of the nodes during a scenario, sends faults, and waits for conditions. Nothing relies on a
-//! fixed time.
+//! The test harness of a scenario: collects the nodes' log lines, injects faults, and waits for conditions by polling
+//! them, instead of relying on fixed delays.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
