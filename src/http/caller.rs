@@ -1,13 +1,14 @@
-//! Which callers a server serves: programs and its own pages, no other web page.
+//! Rejects cross-site requests, so that only programs and the server's own pages can use it.
 //!
-//! Any web page can let a browser send requests to a server on this machine. Three checks refuse them:
+//! Any web page can make a browser send requests to a server on the local machine. Three checks block them:
 //!
-//! - Host must be an address or a known name: the owner of a page can point its name at any address (DNS rebinding).
-//! - Origin, if there is one, must be this server. It names the page whose script asks; other programs send none.
-//! - A POST must have a Content-Type that no form can send. Before a script of another page may send it, the browser
-//!   asks the server, and gets no permission.
+//! - Host must be an IP address or a known name, because a page's owner can point its name at any address (DNS
+//!   rebinding).
+//! - Origin, if present, must be this server. Browsers set it to the requesting page, and other programs omit it.
+//! - A POST must have a Content-Type that HTML forms cannot send. A script on another site then needs a CORS preflight
+//!   request, which this server does not approve.
 //!
-//! Nothing refuses a plain GET of another page, so a GET must change nothing.
+//! A plain cross-site GET passes these checks, so GET must have no side effects.
 
 use std::borrow::Borrow;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -15,8 +16,8 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::{Head, HttpError, refused};
 use crate::text::shorten;
 
-/// Refuses what another web page may have sent. `names` are the server's own, besides localhost; `help` says how a
-/// program finds one.
+/// Checks the Host and Origin headers. `names` are the server's host names besides localhost, and `help` is the hint in
+/// the error for an unknown host.
 pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
     if !is_for(head, names) {
         let host = shorten(&head.host);
@@ -39,19 +40,19 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
 
 fn is_for(head: &Head, names: &[impl Borrow<str>]) -> bool {
     let (name, port) = match head.host.rsplit_once(':') {
-        // The colons of `[::1]` belong to no port.
+        // The colons in `[::1]` do not separate a port.
         Some((name, port)) if !port.ends_with(']') => (name, port),
         _ => (head.host.as_str(), ""),
     };
     let v6 = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let is_address = v6.map_or(name.parse::<Ipv4Addr>().is_ok(), |name| name.parse::<Ipv6Addr>().is_ok());
     let is_known = || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|own| own.eq_ignore_ascii_case(name));
-    // HTTP/1.0 has no Host. No browser speaks it.
+    // Host is optional in HTTP/1.0, which no browser uses.
     (head.old && head.host.is_empty())
         || (port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit()) && (is_address || is_known()))
 }
 
-/// Refuses a body of another kind.
+/// Rejects a request whose media type is not `expected`.
 pub fn check_content_type(head: &Head, expected: &str) -> Result<(), HttpError> {
     let given = head.one("content-type")?;
     let kind = given.map(|given| given.split(';').next().unwrap_or_default().trim());
@@ -77,7 +78,7 @@ mod tests {
         };
         for (host, origin, expected) in [
             ("localhost:8080", "http://localhost:8080", None),
-            // A TLS proxy: the browser names no port, and the proxy passes Host on.
+            // Behind a TLS proxy, the browser omits the port and the proxy forwards Host.
             ("lab.example", "https://lab.example", None),
             ("lab.example", "https://evil.example", Some(403)),
             ("lab.example", "https://lab.example:8443", Some(403)),

@@ -1,13 +1,13 @@
-//! The date of an HTTP response.
+//! Formats the Date header of an HTTP response.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The present moment as `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 §5.6.7).
+/// Returns the current time in the form `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 §5.6.7).
 pub fn now() -> String {
     at(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
 }
 
-/// The same for a moment in seconds since 1970.
+/// Formats a Unix timestamp.
 fn at(seconds: u64) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];

@@ -1,12 +1,12 @@
-//! A small HTTP/1.1 server (RFC 9110, RFC 9112): connections, requests in, responses out. Its [`Service`] gives the
-//! answers.
+//! A small HTTP/1.1 server (RFC 9110, RFC 9112). It handles connections and parses requests, and a [`Service`] produces
+//! the responses.
 //!
-//! It is strict for safety: input that two readers could understand in two ways gets 400, and the connection ends. That
-//! is: a body with two lengths or with Content-Length and Transfer-Encoding, a bare CR or LF, a folded field, a space
-//! before a colon, a wrong chunk, no Host or two. It has keep-alive, pipelining (one after the other), HEAD, chunked
-//! bodies in requests, `Expect: 100-continue`; it has no TLS, no compression, no ranges, no upgrade.
+//! To prevent request smuggling, ambiguous input gets a 400 and closes the connection: two Content-Length headers,
+//! Content-Length with Transfer-Encoding, a bare CR or LF, a folded header, a space before a colon, a malformed chunk,
+//! and a missing or duplicate Host.
 //!
-//! [`xml_rpc`] is the text of calls and answers in such bodies.
+//! Keep-alive, pipelining (handled sequentially), HEAD, chunked request bodies and `Expect: 100-continue` are
+//! supported. TLS, compression, ranges and upgrades are not. [`xml_rpc`] encodes and decodes XML-RPC bodies.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
@@ -19,60 +19,63 @@ mod date;
 pub mod server;
 pub mod xml_rpc;
 
-/// The most connections at a time, over all listeners together. One more closes the connection that has been idle
-/// longest. If none is idle and none ends soon, the caller gets 503.
+/// The maximum number of open connections, across all listeners. A further connection evicts the longest-idle one. If
+/// none is idle and none closes soon, the client gets a 503.
 pub const MAX_CONNECTIONS: usize = 128;
-/// How long a caller may wait for a free connection. The time begins anew whenever another caller gets one.
+/// How long a new connection waits for a free slot. The timer restarts whenever another connection gets one.
 const CROWD_PATIENCE: Duration = Duration::from_secs(2);
-/// The longest request line, in bytes. A longer one gets 414.
+/// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;
-/// The longest head (request line and fields) and its most fields. A larger one gets 431.
+/// The maximum size of a request head (request line and headers), in bytes. A larger one gets a 431.
 pub const MAX_HEAD: usize = 16 * 1024;
+/// The maximum number of headers. A request with more gets a 431.
 pub const MAX_FIELDS: usize = 64;
-/// The longest body, in bytes. A longer one gets 413.
+/// The maximum size of a request body, in bytes. A larger one gets a 413.
 pub const MAX_BODY: usize = 1024 * 1024;
-/// The longest line with a chunk's size, and the most bytes of such lines and trailers in one body.
+/// The maximum length of a chunk-size line or trailer, in bytes.
 const MAX_CHUNK_LINE: usize = 256;
+/// The maximum total length of the chunk-size lines and trailers in one body.
 const MAX_CHUNK_LINES: usize = 64 * 1024;
 
-/// How long a connection may be idle between two requests. Then it is closed silently.
+/// How long a connection may be idle between requests before it is closed without a response.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// A head that has begun must be whole within this, a body within the next. A slower one gets 408.
+/// The time limit for receiving a request head, from its first byte. A slower request gets a 408.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for receiving a request body. A slower request gets a 408.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(20);
-/// A client must take a response within this. Then the connection is closed.
+/// The time limit for writing a response. If the client reads more slowly, the connection is closed.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after an accept that failed, for example because there are no file descriptors.
+/// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const STACK: usize = 512 * 1024;
 
-/// The methods of RFC 9110 and 5789 that a resource may refuse (405). Any other word is 501.
+/// The recognized methods (RFC 9110, RFC 5789). A resource may reject them with a 405; any other method gets a 501.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH"];
 
-/// How systems name a read that took too long.
+/// The error kinds of a read timeout, which differ between platforms.
 const TIMED_OUT: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
 const LATE: &str = "timed out reading the request body";
 const BARE: &str = "a line must end with CR LF, found only one of them";
 
-/// The first part of a request: everything before the body.
+/// A parsed request head: the request line and the headers.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Head {
     pub method: String,
-    /// Begins with `/` (or is `*`), as received: not decoded, without the query.
+    /// The path without the query, not percent-decoded. It starts with `/`, or is `*`.
     pub path: String,
     pub query: Option<String>,
-    /// `host[:port]` of the target if it has one, else of the Host field.
+    /// The `host[:port]` from the request target if it has one, and otherwise from the Host header.
     pub host: String,
-    /// HTTP/1.0: the connection ends after the response unless it asks for keep-alive, and it may have no Host.
+    /// True for HTTP/1.0, where Host is optional and the connection closes unless the client requests keep-alive.
     pub old: bool,
-    /// It asks for `100 Continue` before it sends the body.
+    /// True if the client waits for `100 Continue` before it sends the body.
     waits: bool,
-    /// Names in lower case, values without the spaces around them.
+    /// The headers, with lowercase names and trimmed values.
     fields: Vec<(String, String)>,
     framing: Framing,
 }
 
-/// The length of the body (RFC 9112 §6.3).
+/// How the length of the body is determined (RFC 9112 §6.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Framing {
     Length(usize),
@@ -83,37 +86,39 @@ pub struct Response {
     pub status: u16,
     pub fields: Vec<(&'static str, String)>,
     pub body: String,
-    /// Writes the body piece by piece, on the connection's thread; then the connection ends. `None`: `body` is all.
+    /// If set, streams the body from the connection's thread. The connection closes afterward.
     pub stream: Option<Stream>,
 }
 
-/// Writes pieces until the last one, or until a write fails.
+/// Produces a streamed body by calling the given write function for each chunk, until it is done or a write fails.
 pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
 
-/// An unreadable request: the status of the answer, and why.
+/// A rejected request: the response status, and the reason.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HttpError {
     pub status: u16,
     pub why: String,
 }
 
+/// The request handler of a server.
 pub trait Service {
-    /// What the service reserves for the body of a request, for example memory. Dropping it frees that.
+    /// A guard for the resources, such as memory, that the service reserves for a request body.
     type Admitted;
-    /// Checks a request before its body is read. The error is the answer.
+    /// Checks a request before its body is read. An `Err` is sent as the response.
     fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;
+    /// Handles an admitted request.
     fn answer(&self, head: &Head, body: Vec<u8>, room: Self::Admitted) -> Response;
-    /// The answer to an unreadable request.
+    /// Builds the response for a request that the server has rejected.
     fn refuse(&self, refusal: &HttpError) -> Response;
 }
 
 impl Head {
-    /// The values of a field in their order.
+    /// Returns all values of a header, in order. `name` must be lowercase.
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.fields.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a field that may be there once. `Err`: it is there more often.
+    /// Returns the value of a header that may appear at most once, or an error if it is repeated.
     pub fn one<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
         let mut values = self.all(name);
         let first = values.next();
@@ -123,7 +128,7 @@ impl Head {
         }
     }
 
-    /// Does the comma-separated list of the field have this token?
+    /// Returns true if the header's comma-separated list contains `token`.
     fn lists(&self, name: &str, token: &str) -> bool {
         self.all(name).flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(token))
     }
@@ -132,11 +137,12 @@ impl Head {
         self.lists("connection", "close") || (self.old && !self.keeps_alive())
     }
 
-    /// Does an HTTP/1.0 client ask to keep its connection? Then the response must say that it stays open.
+    /// Returns true if an HTTP/1.0 client requests keep-alive, which the response must then confirm.
     fn keeps_alive(&self) -> bool {
         self.old && self.lists("connection", "keep-alive")
     }
 
+    /// Returns an upper bound on the size of the body.
     pub fn longest_body(&self) -> usize {
         match self.framing {
             Framing::Length(length) => length,
@@ -150,11 +156,12 @@ impl Response {
         Response { status, fields: Vec::new(), body, stream: None }
     }
 
-    /// A response whose body comes piece by piece.
+    /// Creates a 200 response with a streamed body.
     pub fn streaming(stream: Stream) -> Response {
         Response { stream: Some(stream), ..Response::new(200, String::new()) }
     }
 
+    /// Adds a header.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Response {
         self.fields.push((name, value.to_string()));
         self
@@ -163,7 +170,7 @@ impl Response {
     fn encode(&self, without_body: bool, close: bool) -> Vec<u8> {
         let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_words(self.status), date::now());
         for (name, value) in &self.fields {
-            // A line end inside a value would let a caller add header fields: it becomes a space.
+            // Replace line breaks and other unprintable characters with spaces, to prevent header injection.
             let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
             head.push_str(&format!("{name}: {value}\r\n"));
         }
@@ -193,25 +200,25 @@ const REASONS: &str = "200 OK,204 No Content,400 Bad Request,403 Forbidden,404 N
     500 Internal Server Error,501 Not Implemented,503 Service Unavailable,505 HTTP Version Not Supported,\
     507 Insufficient Storage";
 
-/// `404 Not Found`.
+/// Returns a status code with its reason phrase, such as `404 Not Found`.
 fn status_words(status: u16) -> String {
     let number = status.to_string();
     REASONS.split(',').find(|reason| reason.starts_with(&number)).map_or(number, str::to_string)
 }
 
-/// `!#$%&'*+-.^_`|~`, digits and letters (RFC 9110 §5.6.2).
+/// Returns true if `text` is a token: letters, digits and ``!#$%&'*+-.^_`|~`` (RFC 9110 §5.6.2).
 fn is_token(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(b))
 }
 
-/// Do these bytes begin with the whole first line of a request?
+/// Returns true if `bytes` starts with a complete HTTP request line.
 pub fn begins(bytes: &[u8]) -> bool {
     let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let version = line.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
     line.len() < bytes.len() && version.starts_with(b"HTTP/") && version.ends_with(b"\r")
 }
 
-/// Reads a whole head: each line ends with CR LF, and an empty one ends it.
+/// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     let (method, target, old) = parse_request_line(lines.next().unwrap_or_default())?;
@@ -239,7 +246,7 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     Ok(head)
 }
 
-/// Method, target, and whether it is HTTP/1.0.
+/// Returns the method, the target, and whether the version is HTTP/1.0.
 fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> {
     const EXPECTED: &str = "expected a request line like GET /keys HTTP/1.1";
     if line.len() > MAX_REQUEST_LINE {
@@ -268,7 +275,7 @@ fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> 
     Ok((method, target, old))
 }
 
-/// `name: value`.
+/// Parses a header line, `name: value`.
 fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
     if matches!(line.first(), Some(b' ' | b'\t')) {
         return bad("folded header lines are not supported");
@@ -283,12 +290,12 @@ fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
         return bad("control character in a header");
     }
-    // Bytes beyond ASCII have no meaning here (RFC 9110 §5.5), so any replacement will do.
+    // Non-ASCII bytes are opaque (RFC 9110 §5.5), so a lossy conversion is fine.
     let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));
     Ok((name.to_ascii_lowercase(), value.trim_matches([' ', '\t']).to_string()))
 }
 
-/// The length of the body. It refuses all that could be read in two ways: a request must not hide in another's body.
+/// Determines how the body is delimited. Rejects ambiguous framing, which would allow request smuggling.
 fn body_framing(head: &Head) -> Result<Framing, HttpError> {
     let length = head.one("content-length")?;
     match (head.one("transfer-encoding")?, length) {
@@ -309,7 +316,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
     }
 }
 
-/// Path and query of `/path?query` or of `http://host/path?query` (RFC 9112 §3.2); in the second, the host too.
+/// Splits the request target into path and query. An absolute target also sets the host (RFC 9112 §3.2).
 fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     let target = std::mem::take(&mut head.path);
     let scheme = "http://";
@@ -331,25 +338,26 @@ fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     Ok(())
 }
 
-/// The source of requests: a socket, or bytes in a test.
+/// The input of a [`RequestReader`]: a socket, or a byte slice in tests.
 trait ByteSource {
-    /// The next bytes, at most until the deadline. 0: there are no more.
+    /// Reads some bytes, blocking no later than `deadline`. Returns 0 at the end of the stream.
     fn read_until(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize>;
 }
 
 impl ByteSource for &TcpStream {
     fn read_until(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
         let left = deadline.saturating_duration_since(Instant::now());
-        // A socket takes no time-out of zero; the bytes that are there already still count.
+        // Sockets reject a zero timeout, and bytes that have already arrived should still be read.
         self.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
         self.read(buffer)
     }
 }
 
-/// Why there is no request.
+/// The reason why no request could be read.
 enum End {
-    /// The client has gone, or was silent for too long: it waits for no answer.
+    /// The client disconnected or was idle for too long, so no response is sent.
     Silent,
+    /// The request is invalid or timed out, and gets an error response.
     Refused(HttpError),
 }
 
@@ -359,19 +367,20 @@ impl From<HttpError> for End {
     }
 }
 
-/// Received bytes that are not consumed yet: at most a head, or a chunk's line and one more read.
+/// Reads requests from a [`ByteSource`].
 struct RequestReader<S> {
     source: S,
+    /// Unconsumed input. Except while a body is read, it is at most a head or a chunk-size line, plus one read.
     bytes: Vec<u8>,
 }
 
 impl<S: ByteSource> RequestReader<S> {
-    /// `bytes` have already been read from the source.
+    /// Creates a reader. `bytes` is the input that has already been read from `source`.
     fn new(source: S, bytes: Vec<u8>) -> RequestReader<S> {
         RequestReader { source, bytes }
     }
 
-    /// Reads once. `late`: the words of the answer if the deadline passes.
+    /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
     fn more(&mut self, deadline: Instant, late: &str) -> Result<(), End> {
         let mut buffer = [0; 8 * 1024];
         match self.source.read_until(&mut buffer, deadline) {
@@ -389,7 +398,7 @@ impl<S: ByteSource> RequestReader<S> {
     /// Waits for the first byte of a request.
     fn begin(&mut self) -> Result<(), End> {
         let idle = Instant::now() + IDLE_TIMEOUT;
-        // An empty line before a request is harmless (RFC 9112 §2.2).
+        // Ignore empty lines before a request (RFC 9112 §2.2).
         while self.bytes.is_empty() || self.bytes == b"\r" || self.bytes.starts_with(b"\r\n") {
             if self.bytes.starts_with(b"\r\n") {
                 self.bytes.drain(..2);
@@ -400,7 +409,7 @@ impl<S: ByteSource> RequestReader<S> {
         Ok(())
     }
 
-    /// Waits for the first byte of a request, then for its whole head.
+    /// Waits for the next request, and reads its head.
     fn head(&mut self) -> Result<Head, End> {
         self.begin()?;
         let deadline = Instant::now() + HEAD_TIMEOUT;
@@ -436,13 +445,13 @@ impl<S: ByteSource> RequestReader<S> {
         Ok(self.cut(length))
     }
 
-    /// Takes these bytes with their memory: an idle connection must not keep that.
+    /// Removes and returns the first `length` bytes. They take the allocation along, so an idle connection stays small.
     fn cut(&mut self, length: usize) -> Vec<u8> {
         let rest = self.bytes.split_off(length);
         std::mem::replace(&mut self.bytes, rest)
     }
 
-    /// A chunked body (RFC 9112 §7.1). It skips extensions and trailers.
+    /// Reads a chunked body (RFC 9112 §7.1), ignoring extensions and trailers.
     fn chunks(&mut self, deadline: Instant) -> Result<Vec<u8>, End> {
         let mut body = Vec::new();
         let mut lines = 0;
@@ -469,7 +478,7 @@ impl<S: ByteSource> RequestReader<S> {
         }
     }
 
-    /// A line of a chunked body, without its end.
+    /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
     fn line(&mut self, deadline: Instant, lines: &mut usize) -> Result<Vec<u8>, End> {
         loop {
             let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
@@ -491,7 +500,7 @@ impl<S: ByteSource> RequestReader<S> {
     }
 }
 
-/// `1f3` or `1f3;name=value`.
+/// Parses a chunk-size line, such as `1f3` or `1f3;name=value`.
 fn chunk_size(line: &[u8]) -> Result<usize, HttpError> {
     let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
     let clean = line.iter().all(|byte| byte.is_ascii_graphic() || matches!(byte, b' ' | b'\t'));
@@ -502,7 +511,7 @@ fn chunk_size(line: &[u8]) -> Result<usize, HttpError> {
     }
 }
 
-/// Where the head ends, after its empty line. The first `seen` bytes were checked before.
+/// Returns the offset after the empty line that ends the head, if any. The first `scanned` bytes are already checked.
 fn head_end(bytes: &[u8], seen: usize) -> Result<Option<usize>, HttpError> {
     for at in seen.saturating_sub(1)..bytes.len() {
         let bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');

@@ -1,4 +1,4 @@
-//! Connections: each has a thread that serves it until it ends.
+//! Accepts HTTP connections, and serves each one on its own thread.
 
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -14,7 +14,7 @@ use super::{
     Service,
 };
 
-/// Serves every caller in a thread of its own, for ever. All listeners share the slots.
+/// Runs the accept loop forever, with one thread per connection. All listeners share `slots`.
 pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 'static>, slots: &Arc<Slots>) {
     loop {
         let Ok((stream, _)) = listener.accept() else {
@@ -29,7 +29,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
         };
         let (caller, shared) = (stream.clone(), service.clone());
         let thread = thread::Builder::new().name("http".to_string()).stack_size(STACK);
-        // The thread returns why the connection ended. Nobody needs to know.
+        // The thread's result, the error that ended the connection, is ignored.
         if let Err(error) = thread.spawn(move || talk(&caller, Vec::new(), &*shared, &slot)) {
             let why =
                 format!("cannot start a thread: {error}; help: raise the thread limit, or close some connections");
@@ -38,7 +38,8 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
     }
 }
 
-/// Runs on the listener's own thread: a new socket takes a short answer at once.
+/// Rejects a connection with a 503. This can run on the listener's thread, because a short write to a new socket does
+/// not block.
 fn turn_away(mut stream: &TcpStream, service: &impl Service, why: String) -> io::Result<()> {
     let response = service.refuse(&HttpError { status: 503, why }).with("Retry-After", 1);
     write_within(stream, &response.encode(false, true), Duration::from_millis(10))?;
@@ -46,7 +47,7 @@ fn turn_away(mut stream: &TcpStream, service: &impl Service, why: String) -> io:
     stream.read_until(&mut [0; 8 * 1024], Instant::now()).map(drop)
 }
 
-/// Answers the requests of one connection until it ends; `begun` has arrived already.
+/// Serves requests on a connection until it closes. `buffered` is the input that has already been read from it.
 pub fn talk(stream: &TcpStream, begun: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut input = RequestReader::new(stream, begun);
@@ -65,7 +66,7 @@ pub fn talk(stream: &TcpStream, begun: Vec<u8>, service: &impl Service, slot: &S
     Ok(())
 }
 
-/// One request and its response. False: the connection ends now.
+/// Reads one request and writes its response. Returns false if the connection must be closed.
 fn exchange(input: &mut RequestReader<&TcpStream>, service: &impl Service, slot: &Slot) -> Result<bool, End> {
     if input.bytes.is_empty() {
         slot.idle();
@@ -94,7 +95,7 @@ fn exchange(input: &mut RequestReader<&TcpStream>, service: &impl Service, slot:
     }
     let bytes = response.encode(head.method == "HEAD", close);
     let stream = response.stream.take().filter(|_| head.method != "HEAD");
-    // While a slow client reads, the memory must not hold a long body twice.
+    // Avoid keeping two copies of a large body while a slow client reads it.
     drop(response);
     write_within(input.source, &bytes, RESPONSE_TIMEOUT).map_err(gone)?;
     if let Some(stream) = stream {
@@ -103,7 +104,8 @@ fn exchange(input: &mut RequestReader<&TcpStream>, service: &impl Service, slot:
     Ok(!close)
 }
 
-/// Writes all, in pieces, so that a client that takes a byte now and then cannot hold the thread for ever.
+/// Writes all of `bytes` within `timeout`. The deadline covers all writes, so a slow client cannot block the thread
+/// forever.
 fn write_within(mut stream: &TcpStream, bytes: &[u8], limit: Duration) -> io::Result<()> {
     let deadline = Instant::now() + limit;
     let mut rest = bytes;

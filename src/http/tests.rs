@@ -1,4 +1,4 @@
-//! The server's rules: what it reads, what it refuses with which status, and when it keeps a connection.
+//! Tests of the HTTP server: parsing, error statuses, and connection handling.
 
 use super::server::serve;
 use super::*;
@@ -10,7 +10,7 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Bytes that arrive in pieces.
+/// A byte source that yields at most `chunk_len` bytes per read.
 struct Bytes<'a> {
     rest: &'a [u8],
     piece: usize,
@@ -25,7 +25,7 @@ impl ByteSource for Bytes<'_> {
     }
 }
 
-/// The requests in these bytes, then the error with which the server refuses the rest; `None`: it refuses nothing.
+/// Parses `bytes`, and returns the valid requests and the error that ended parsing, if any.
 fn read_all(bytes: &[u8], piece: usize) -> (Vec<(Head, Vec<u8>)>, Option<HttpError>) {
     let mut input = RequestReader::new(Bytes { rest: bytes, piece }, Vec::new());
     let mut requests = Vec::new();
@@ -43,7 +43,7 @@ fn shown(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&bytes[..bytes.len().min(300)]).into_owned()
 }
 
-/// The status with which the server refuses these bytes, in any pieces.
+/// Returns the status and reason with which `bytes` is rejected. Checks that they do not depend on the read size.
 #[track_caller]
 fn refusal(bytes: &[u8]) -> (u16, String) {
     let (requests, refusal) = read_all(bytes, 8 * 1024);
@@ -218,7 +218,7 @@ fn nothing_that_comes_makes_the_reader_panic() {
             damage(&mut bytes, &mut random);
         }
         let whole = read_all(&bytes, 8 * 1024);
-        // The pieces do not change the meaning.
+        // The result must not depend on the read size.
         assert_eq!(read_all(&bytes, 1 + random.below(20) as usize), whole, "{}", String::from_utf8_lossy(&bytes));
         taken += whole.0.len();
         refused += usize::from(whole.1.is_some());
@@ -226,7 +226,8 @@ fn nothing_that_comes_makes_the_reader_panic() {
     assert!(taken > 1000 && refused > 1000, "{taken} taken, {refused} refused: the seeds are too wrong or too right");
 }
 
-/// Repeats what it got. It refuses `/admit` before the body; `/stream` goes on until a client asks for `/end`.
+/// Echoes each request. It rejects `/admit` before reading the body, and keeps `/stream` open until a client requests
+/// `/end`.
 struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
@@ -269,7 +270,7 @@ fn server() -> Server {
     Server { address, slots }
 }
 
-/// A connection on which these bytes were sent.
+/// Connects to the server and sends `bytes`.
 fn connect(server: &Server, bytes: &str) -> TcpStream {
     let mut stream = TcpStream::connect(server.address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -277,7 +278,7 @@ fn connect(server: &Server, bytes: &str) -> TcpStream {
     stream
 }
 
-/// All that comes until the server closes.
+/// Reads until the server closes the connection.
 fn rest(mut stream: TcpStream) -> String {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -366,11 +367,10 @@ fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
     let server = server();
     let head = "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n";
     let mut idle: Vec<_> = (0..MAX_CONNECTIONS).map(|_| connect(&server, head)).collect();
-    // Once each has got a response, all of them have a slot.
+    // A connection that has received a response holds a slot.
     idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0; 12]).unwrap());
     assert_eq!(server.slots.taken(), MAX_CONNECTIONS);
-    // An idle connection makes room for one more. On a busy machine the first one to answer need not be the first idle
-    // one.
+    // A further connection evicts an idle one. On a busy machine, that need not be the first one that was served.
     assert_eq!(statuses(&ask(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     let ended = |stream: &mut TcpStream| {
         stream.set_read_timeout(Some(Duration::from_millis(1))).unwrap();
@@ -380,7 +380,7 @@ fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
     idle.retain_mut(|stream| !ended(stream));
     assert_eq!(idle.len(), open - 1);
     wait(|| server.slots.taken() == MAX_CONNECTIONS - 1);
-    // A connection in the middle of a request makes no room.
+    // A connection in the middle of a request is not evicted.
     idle.push(TcpStream::connect(server.address).unwrap());
     for stream in &mut idle {
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -396,7 +396,7 @@ fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
     assert_eq!(statuses(&ask(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
 }
 
-/// A page that gets a stream is not idle: its connection makes no room, however many others come.
+/// A connection with a streamed response is not idle, so it is never evicted.
 #[test]
 fn a_stream_keeps_its_slot_in_a_crowd_of_idle_connections() {
     let server = server();
@@ -409,7 +409,7 @@ fn a_stream_keeps_its_slot_in_a_crowd_of_idle_connections() {
     assert_eq!(rest(page), "ended");
 }
 
-/// As `ab` does, or a student's own page: one connection for each request, more at a time than there are slots.
+/// Opens one connection per request, like `ab` or a student's web page, with more clients than there are slots.
 #[test]
 fn a_connection_for_each_request_is_never_turned_away() {
     const CLIENTS: usize = MAX_CONNECTIONS + 40;
@@ -436,7 +436,7 @@ fn an_old_client_may_keep_its_connection_if_it_asks_for_it() {
     assert_eq!(statuses(&ask(&server(), "GET /1 HTTP/1.1\r\n\r\n")), ["400"], "HTTP/1.1 has a Host");
 }
 
-/// All bytes of a head have one deadline together, so sending one now and then does not help. Here it has passed.
+/// One deadline covers the whole head, so a client cannot extend it by trickling bytes.
 #[test]
 fn what_comes_too_late_is_refused_even_if_something_comes() {
     let mut input = RequestReader::new(Bytes { rest: b"GET", piece: 1 }, Vec::new());

@@ -1,19 +1,19 @@
-//! XML-RPC both ways (xmlrpc.com/spec.md): calls, answers and their values, as Python's `xmlrpc` has them.
+//! Encodes and decodes XML-RPC calls and responses (xmlrpc.com/spec.md), compatibly with Python's `xmlrpc`.
 //!
-//! It reads more than it writes: later types, and all characters in strings. Each character stays as it was sent; an
-//! XML library would make `\n` of `\r\n`, and refuse `\u{1}`.
+//! The parser accepts more than the encoder writes: extension types, and any character in a string. It preserves
+//! strings exactly, whereas an XML library would convert `\r\n` to `\n` and reject `\u{1}`.
 
 use std::fmt;
 
 use crate::text::{is_hidden, plain, shorten};
 
-/// How deep arrays and structs may be nested. Each level takes a part of the reader's stack.
+/// The maximum nesting depth of arrays and structs, which bounds the parser's recursion.
 const MAX_DEPTH: usize = 16;
-/// The most values in one message. A `<value/>` has 8 bytes and takes 32 of memory: without a limit, a long message of
-/// them would take many times its length.
+/// The maximum number of values in one message. An 8-byte `<value/>` needs 32 bytes of memory, so without a limit a
+/// message could expand to several times its size.
 const MAX_VALUES: usize = 10_000;
 
-/// A value of XML-RPC, as Python's `xmlrpc` reads and writes it.
+/// An XML-RPC value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Nil,
@@ -23,7 +23,7 @@ pub enum Value {
     Text(String),
     List(Vec<Value>),
     Struct(Vec<(String, Value)>),
-    /// Of a type that has no meaning here (base64, dateTime.iso8601): its text.
+    /// The raw text of a type that is not interpreted here: base64 or dateTime.iso8601.
     Other(String),
 }
 
@@ -36,12 +36,12 @@ pub struct MethodCall {
 #[derive(Clone, Debug, PartialEq)]
 pub enum MethodResponse {
     Value(Value),
-    /// What went wrong. Python raises it as `xmlrpc.client.Fault`.
+    /// An error message. Python raises it as `xmlrpc.client.Fault`.
     Fault(String),
 }
 
 impl Value {
-    /// Is it true in Python's `if`?
+    /// Returns true if the value is truthy in Python.
     pub fn is_true(&self) -> bool {
         match self {
             Value::Nil => false,
@@ -77,7 +77,7 @@ impl Value {
     }
 }
 
-/// As Python shows it: `[None, True, 1.5, 'SET 5', {'a': 1}]`.
+/// Formats the value like Python's `repr`: `[None, True, 1.5, 'SET 5', {'a': 1}]`.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -102,7 +102,8 @@ fn joined<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
     items.iter().map(show).collect::<Vec<_>>().join(", ")
 }
 
-/// In single quotes, or in double ones if that saves an escape. What a terminal would not show is an escape.
+/// Quotes a string like Python: in single quotes unless double quotes avoid an escape, with unprintable characters
+/// escaped.
 fn repr(text: &str) -> String {
     let quote = if text.contains('\'') && !text.contains('"') { '"' } else { '\'' };
     let mut quoted = String::from(quote);
@@ -120,7 +121,7 @@ fn repr(text: &str) -> String {
 }
 
 impl MethodCall {
-    /// Reads a call. The error says what was expected.
+    /// Parses a call. The error describes what was expected.
     pub fn read(body: &[u8]) -> Result<MethodCall, String> {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodCall")?;
@@ -138,7 +139,7 @@ impl MethodCall {
     }
 }
 
-/// `request_vote(5, 2)`
+/// Formats the call like `request_vote(5, 2)`.
 impl fmt::Display for MethodCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}({})", plain(&self.method), joined(&self.params, Value::to_string))
@@ -146,7 +147,7 @@ impl fmt::Display for MethodCall {
 }
 
 impl MethodResponse {
-    /// Reads an answer. The error says what was expected.
+    /// Parses a response. The error describes what was expected.
     pub fn read(body: &[u8]) -> Result<MethodResponse, String> {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodResponse")?;
@@ -185,8 +186,8 @@ fn encode_params(params: &[Value]) -> String {
     format!("<params>{params}</params>")
 }
 
-/// A reader of XML makes `\n` of a plain `\r`. For a character that XML 1.0 does not have it would refuse the whole
-/// message, so `\u{fffd}` replaces that.
+/// Escapes text for XML. `\r` is escaped, because parsers would convert it to `\n`. Characters that XML 1.0 forbids
+/// become `\u{fffd}`, because parsers would reject the whole message.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -204,27 +205,28 @@ fn escape(text: &str) -> String {
 
 struct XmlReader<'a> {
     rest: &'a str,
-    /// The name of a `<name/>` that was taken: it counts as `<name></name>`, and `</name>` is still to come.
+    /// The name of a self-closing tag that was just consumed. `<name/>` is treated as `<name></name>`, so its `</name>`
+    /// is pending.
     empty: Option<&'a str>,
     values: usize,
 }
 
 impl<'a> XmlReader<'a> {
-    /// Begins after `<?xml …?>`, if there is one.
+    /// Creates a reader positioned after the optional `<?xml …?>` declaration.
     fn new(body: &'a [u8]) -> Result<XmlReader<'a>, String> {
         let text = str::from_utf8(body);
         let text = text.map_err(|error| format!("byte {} of the message is not UTF-8", error.valid_up_to()))?;
         let declared = text.strip_prefix("<?xml").and_then(|rest| rest.split_once("?>"));
         let (declaration, rest) = declared.unwrap_or(("", text));
         let encoding = declaration.to_ascii_lowercase();
-        // All encodings that a program might name write ASCII in the same way.
+        // Pure ASCII is accepted with any declared encoding, since it is the same in all likely ones.
         if encoding.contains("encoding") && !encoding.contains("utf-8") && !text.is_ascii() {
             return Err(format!("expected UTF-8, got {}", shorten(declaration.trim())));
         }
         Ok(XmlReader { rest, empty: None, values: 0 })
     }
 
-    /// Takes the next tag if it is wanted, and says its name: `value` or `/value`, without attributes.
+    /// Consumes the next tag if its name satisfies `predicate`. Returns the name, such as `value` or `/value`.
     fn take_if(&mut self, wanted: impl Fn(&str) -> bool) -> Option<&'a str> {
         self.rest = self.rest.trim_start();
         while let Some((_, rest)) = self.rest.strip_prefix("<!--").and_then(|rest| rest.split_once("-->")) {
@@ -255,7 +257,7 @@ impl<'a> XmlReader<'a> {
     }
 
     fn params(&mut self) -> Result<Vec<Value>, String> {
-        // A call without parameters may leave the element out.
+        // A call without parameters may omit the element.
         let open = self.take("params");
         let mut params = Vec::new();
         while self.take("param") {
@@ -268,7 +270,7 @@ impl<'a> XmlReader<'a> {
         Ok(params)
     }
 
-    /// Reads a value that is nested in `depth` others.
+    /// Parses a value at nesting level `depth`.
     fn value(&mut self, depth: usize) -> Result<Value, String> {
         self.values += 1;
         if self.values > MAX_VALUES {
@@ -315,7 +317,7 @@ impl<'a> XmlReader<'a> {
         Ok(members)
     }
 
-    /// The text up to the next tag.
+    /// Reads the text up to the next tag, resolving references and CDATA sections and skipping comments.
     fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
         while self.empty.is_none() {
@@ -341,7 +343,7 @@ impl<'a> XmlReader<'a> {
     }
 }
 
-/// A value that holds no others. Apache's library writes `ex:` before the types that it has added.
+/// Parses a scalar value. Apache's library prefixes its extension types with `ex:`.
 fn plain_value(kind: &str, text: String) -> Result<Value, String> {
     let word = text.trim();
     let value = match kind.strip_prefix("ex:").unwrap_or(kind) {
@@ -356,7 +358,7 @@ fn plain_value(kind: &str, text: String) -> Result<Value, String> {
     value.ok_or_else(|| format!("expected a value of type {kind}, got {}", shorten(word)))
 }
 
-/// The character of `&lt;`, `&#60;` or `&#x3c;`.
+/// Resolves a reference such as `&lt;`, `&#60;` or `&#x3c;`, given without its `&` and `;`.
 fn character(name: &str) -> Option<char> {
     let (digits, radix) = match name {
         "lt" => return Some('<'),
@@ -386,7 +388,7 @@ mod tests {
         format!("<?xml version='1.0'?>\n<methodCall>\n<methodName>{method}</methodName>\n{params}\n</methodCall>\n")
     }
 
-    /// The only parameter of a call.
+    /// Parses `value` as the only parameter of a call.
     fn read(value: &str) -> Result<Value, String> {
         let params = format!("<params>\n<param>\n{value}\n</param>\n</params>");
         let mut call = MethodCall::read(call("f", &params).as_bytes())?;
@@ -528,8 +530,7 @@ mod tests {
         assert_eq!(size_of::<Value>(), 32);
     }
 
-    /// A message that is cut off anywhere is refused, each written message is read back, and no bytes make the reader
-    /// panic.
+    /// Encoded messages round-trip, truncated ones are rejected, and corrupt ones do not cause a panic.
     #[test]
     fn a_part_of_a_message_is_none() {
         let members = vec![("a&b".to_string(), Value::List(vec![Value::Nil, text("é\r\n")]))];

@@ -1,4 +1,4 @@
-//! What an entry of the log asks for, in words and in numbers.
+//! Log entries and their commands, with size limits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,74 +6,75 @@ use std::sync::Arc;
 use super::ids::{ClusterId, DiskId, EntryId, NodeId, Session};
 use crate::text::{names, push_quoted, push_quoted_plainly, quote, quoted_len};
 
-/// The longest string of one entry, in bytes of UTF-8: 64 KiB.
+/// The maximum length of an entry's string, in bytes of UTF-8: 64 KiB.
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
-/// The longest key, in bytes of UTF-8. No key is empty.
+/// The maximum length of a key, in bytes of UTF-8. Keys must not be empty.
 pub const MAX_KEY_BYTES: usize = 256;
-/// The most strings of one `put` or `append-to`; key and strings together have at most [`MAX_TEXT_BYTES`].
+/// The maximum number of strings in one `put` or `append-to`. Key and strings must also fit in [`MAX_TEXT_BYTES`].
 pub const MAX_VALUES: usize = 1024;
-/// The key of the lab's log of strings. This list only grows: no command replaces it.
+/// The key that holds the lab's log of strings. Its list is append-only.
 pub const LOG_KEY: &str = "log";
 
-/// What a string takes in memory besides its text: a pointer, its counters, and the allocator's overhead. The stores of
-/// all nodes must count alike, so this number stays.
+/// The memory overhead of a string: a pointer, the reference counts, and the allocator's overhead. Do not change it:
+/// all nodes must compute the same store size.
 pub const VALUE_BYTES: usize = 64;
 
-/// The most bytes that an entry takes on the wire besides its strings: two numbers, a session, words.
+/// An upper bound on the encoded size of an entry without its strings: index, term, session and keywords.
 const OVERHEAD_BYTES: usize = 112;
 
-/// One place of the replicated log.
+/// An entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub id: EntryId,
     pub command: Command,
 }
 
-/// What an entry asks for.
+/// The state machine command in an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Opens a leader's term, so that entries of earlier terms can be committed (§5.4.2, §8).
+    /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// Also opens a leader's term, or comes later in it, and names disks.
+    /// A no-op that also registers disks. A leader appends it in place of `Noop`, or later in its term.
     Names(Arc<Names>),
-    /// Appends a string to the lab's log, the list of [`LOG_KEY`]; at most once for each number of a session.
+    /// Appends a string to the lab's log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
-    /// Changes the list of a key; at most once for each number of a session.
+    /// Replaces or extends the list at a key. With a session, it is applied at most once.
     Write { session: Option<Session>, write: Arc<KeyWrite> },
-    /// Once this is committed the node is trusted with this disk. What its old disk held is lost.
+    /// Trusts the node with a new disk, once the entry is committed. The contents of its old disk are lost.
     Readmit { node: NodeId, disk: DiskId },
 }
 
-/// A change of the list of one key.
+/// A write to the list at one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyWrite {
     pub kind: WriteKind,
     pub key: Arc<str>,
     pub values: Vec<Arc<str>>,
-    /// The first released version wrote the entry. Its text must stay as it was: the running checksum covers it.
+    /// Set if the entry uses the simpler quoting of the first released version. It must be re-encoded with the same
+    /// quoting, because the running checksum covers the text.
     pub plain: bool,
 }
 
 names! {
-    /// How the list changes, with the word on the wire, on disk and in events.
+    /// The kind of a write, with its name on the wire, on disk and in events.
     WriteKind:
-    /// These strings replace the list.
+    /// Replaces the list.
     Put "put",
-    /// These strings go to the end of the list; if the key is missing, the same as `Put`.
+    /// Appends to the list, and creates it if the key does not exist.
     Append "append-to",
 }
 
-/// What the no-op of a leader says besides opening a term: the disks of nodes that no earlier entry has named.
+/// The payload of [`Command::Names`]: the disks of the nodes that no earlier entry has registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
-    /// Only the first entry that names disks has this. It is the first entry of the log, unless the log began in format
-    /// 1.
+    /// Set only in the first entry that registers disks. This is the first entry of the log, unless the log was created
+    /// in data format 1.
     pub cluster: Option<ClusterId>,
     pub disks: BTreeMap<NodeId, DiskId>,
 }
 
 impl KeyWrite {
-    /// Appends the key and the strings, each quoted as in the entry, with spaces between.
+    /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
         self.push_each(out, if self.plain { push_quoted_plainly } else { push_quoted });
     }
@@ -86,18 +87,19 @@ impl KeyWrite {
         }
     }
 
+    /// Returns the total length of the key and the values.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.values.iter().map(|value| value.len()).sum::<usize>()
     }
 
-    /// About how many bytes of memory key and strings take. Even an empty string takes some.
+    /// Returns the approximate size of the key and the values in memory, including the overhead of each string.
     pub fn weight(&self) -> usize {
         (1 + self.values.len()) * VALUE_BYTES + self.bytes()
     }
 }
 
 impl Command {
-    /// About how many bytes of memory its entry takes.
+    /// Returns the approximate size in memory of an entry with this command, in bytes.
     pub fn weight(&self) -> usize {
         let strings = match self {
             Command::Noop | Command::Names(_) | Command::Readmit { .. } => 0,
@@ -107,11 +109,11 @@ impl Command {
         size_of::<Entry>() + strings
     }
 
-    /// The most bytes that its entry takes on the wire.
+    /// Returns an upper bound on the encoded size of an entry with this command.
     pub fn wire_bytes(&self) -> usize {
         let strings = match self {
             Command::Noop | Command::Readmit { .. } => 0,
-            // ` cluster=` or ` node_1=`, and 16 digits
+            // Each field is ` cluster=` or ` node_1=`, followed by 16 digits.
             Command::Names(names) => 32 * (1 + names.disks.len()),
             Command::Append { text, .. } => quoted_len(text),
             Command::Write { write, .. } => {
@@ -121,8 +123,8 @@ impl Command {
         OVERHEAD_BYTES + strings
     }
 
-    /// The command in words, without its session: `no-op`, `"SET 5"`, `append-to "a" "mouse"`, `put "a" "cat" "dog"`,
-    /// `readmit node_3 disk=9f3a01c2d4e5f607`.
+    /// Formats the command for display, without its session: `no-op`, `"SET 5"`, `append-to "a" "mouse"`,
+    /// `put "a" "cat" "dog"`, `readmit node_3 disk=9f3a01c2d4e5f607`.
     pub fn words(&self) -> String {
         match self {
             Command::Noop | Command::Names(_) => "no-op".to_owned(),

@@ -1,11 +1,11 @@
-//! The text of ids and checksums: the same on the wire, on disk and in events.
+//! Formats and parses ids and checksums. The format is the same on the wire, on disk and in events.
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;
 use crate::text::{TextError, Tokens, Word, hex, number, push_hex, push_number, values};
 
 values! {
-    // The id of an entry, or `0@0`, the place before the first.
+    // The id of an entry, or `0@0` for the position before the first entry.
     EntryId: "INDEX@TERM or 0@0", |out, id| push_id(out, *id),
         |word| any_id(word).filter(|id| (id.index == 0) == (id.term == 0));
     NodeId: "a node from node_1 to node_9", |out, node| out.push_str(&node.to_string()), node_id;
@@ -23,29 +23,30 @@ values! {
 
 const _: () = assert!(MAX_CLUSTER_SIZE == 9);
 
-/// Appends `index@term`. Every entry passes here several times, so this needs no formatter.
+/// Appends `index@term`. This runs several times per entry, so it avoids the overhead of `fmt`.
 pub fn push_id(out: &mut String, id: EntryId) {
     push_number(out, id.index);
     out.push('@');
     push_number(out, id.term);
 }
 
-/// `index@term`, any two numbers.
+/// Parses `index@term`. Either number may be 0.
 pub fn any_id(text: &str) -> Option<EntryId> {
     let (index, term) = text.split_once('@')?;
     Some(EntryId { term: number(term)?, index: number(index)? })
 }
 
-/// The id of an entry: index and term are at least 1.
+/// Parses the id of an actual entry: `index@term`, both at least 1.
 pub fn real_id(text: &str) -> Option<EntryId> {
     any_id(text).filter(|id| id.index > 0 && id.term > 0)
 }
 
+/// Reads the next token with [`real_id`].
 pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
     tokens.read_word("the entry", "INDEX@TERM, both at least 1", real_id)
 }
 
-/// `born-nonce`.
+/// Parses a client id in the form `born-nonce`.
 pub fn client_id(text: &str) -> Option<ClientId> {
     let (born, nonce) = text.split_once('-')?;
     Some(ClientId { born: number(born)?, nonce: hex(nonce, 16)? })
@@ -57,18 +58,18 @@ pub fn push_client(out: &mut String, client: ClientId) {
     push_hex(out, client.nonce, 16);
 }
 
-/// `node_1`, up to the largest cluster.
+/// Parses a node id from `node_1` to `node_9`.
 pub fn node_id(text: &str) -> Option<NodeId> {
     named_node(text).filter(|_| text.starts_with("node_"))
 }
 
-/// The same as a person may write it: `node_1` or `1`.
+/// Parses a node id as typed by a user: `node_1` or `1`.
 pub fn named_node(text: &str) -> Option<NodeId> {
     let id = number(text.strip_prefix("node_").unwrap_or(text))?;
     (1..=MAX_CLUSTER_SIZE).contains(&id).then_some(NodeId(id))
 }
 
-/// A checksum: 8 hexadecimal digits.
+/// Parses a checksum of 8 hexadecimal digits.
 pub fn checksum(digits: &str) -> Option<u32> {
     hex(digits, 8).and_then(|sum| u32::try_from(sum).ok())
 }

@@ -1,4 +1,5 @@
-//! The disk that each node is trusted with. It is replicated, as a configuration is (thesis §4.1).
+//! The cluster id and the trusted disk of each node. They are replicated in the log, like a cluster configuration
+//! (thesis §4.1).
 
 use std::collections::BTreeMap;
 
@@ -6,19 +7,19 @@ use super::command::{Command, Entry};
 use super::ids::{ClusterId, DiskId, EntryId, NodeId};
 use crate::text::names;
 
-/// The disk that a node is trusted with.
+/// A node's trusted disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
     pub id: DiskId,
-    /// The entry that readmitted the node with it, or zero. Its votes count only in later terms: in that term or
-    /// before, the lost disk may have voted.
+    /// The entry that readmitted the node with this disk, or zero. The node's votes count only in later terms, because
+    /// it may already have voted in that term or an earlier one with the lost disk.
     pub since: EntryId,
 }
 
-/// What the committed log says about cluster and disks: a function of its entries, like the state machine.
+/// The cluster id and the trusted disks. Like the state machine, they are derived from the committed entries.
 ///
-/// A log that began in format 1 has no entry for that until a leader of today's version names the cluster. Until then
-/// `disks` also has the disks that this node has met.
+/// A log created in data format 1 has no such entries until a newer leader registers the cluster. Until then, `disks`
+/// also contains the disks that this node has seen in hellos.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: Option<ClusterId>,
@@ -26,7 +27,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Applies a committed entry. Most entries change nothing, and none changes anything a second time.
+    /// Applies a committed entry. Most entries have no effect, and applying one twice is harmless.
     pub fn apply(&mut self, entry: &Entry) {
         match &entry.command {
             Command::Names(names) => {
@@ -42,7 +43,7 @@ impl Identity {
         }
     }
 
-    /// Combines this with another prefix of the same log: the longer one wins.
+    /// Merges this identity with one derived from another prefix of the same log. The longer prefix wins.
     pub fn merged(&self, other: &Identity) -> Identity {
         let mut merged = self.clone();
         merged.learn(other.cluster);
@@ -54,7 +55,8 @@ impl Identity {
         merged
     }
 
-    /// The entry that names the cluster also names its disks. So the disks that this node has only met are forgotten.
+    /// Sets the cluster id if it is still unknown. The entry with the cluster id also registers the disks, so this
+    /// discards the disks known only from hellos.
     fn learn(&mut self, cluster: Option<ClusterId>) {
         if self.cluster.is_none() && cluster.is_some() {
             self.cluster = cluster;
@@ -62,40 +64,42 @@ impl Identity {
         }
     }
 
-    /// The entry that readmitted the node last, or zero.
+    /// Returns the entry that last readmitted the node, or zero.
     pub fn since(&self, node: NodeId) -> EntryId {
         self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.since)
     }
 }
 
 names! {
-    /// Why a node is not trusted, with the word in `status`.
+    /// The reason why a node is not trusted, with its name in `status`.
     Distrust:
-    /// No committed entry names its disk yet. Its messages count, but the loss of this disk would not be noticed, so
-    /// `status` lists it.
+    /// No committed entry has registered the node's disk yet. Its messages are accepted, but `status` lists the node
+    /// because the loss of this disk would go undetected.
     NotNamed "not-named",
-    /// It came with a disk that is not the named one.
+    /// The node's disk differs from the registered one.
     OtherDisk "other-disk",
-    /// Its data directory belongs to another cluster. If a node says this of itself, its log contradicts that of the
-    /// leader: their data are copies of different ages. (Released clients know only the words of this list.)
+    /// The node's data directory belongs to another cluster. A node reports this about itself if its log conflicts with
+    /// the leader's, because their data are copies of different ages. That case has no name of its own, since released
+    /// clients accept only the names in this list.
     OtherCluster "other-cluster",
-    /// The entry that readmits it is not committed, or the node does not know it yet.
+    /// The entry that readmits the node is not committed yet, or the node does not know that it is.
     BeingReadmitted "being-readmitted",
 }
 
-/// What a process says about itself, in the first line on each connection between nodes.
+/// The handshake: the first line on each connection between nodes, in which the sender identifies itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hello {
     pub node: NodeId,
+    /// The number of nodes in the sender's cluster.
     pub size: u64,
-    /// The cluster, as far as the node knows it.
+    /// The cluster id, if the sender knows it.
     pub cluster: Option<ClusterId>,
-    /// The disk, with `since` as far as the node knows it.
+    /// The sender's disk, with the last readmission that the sender knows of.
     pub disk: Disk,
 }
 
 impl Hello {
-    /// Why it belongs to another cluster, if it does.
+    /// Returns an error message if the sender belongs to a different cluster than `local`.
     pub fn other_cluster(&self, own: &Hello) -> Option<String> {
         let (theirs, ours) = (self.cluster?, own.cluster?);
         (theirs != ours).then(|| {

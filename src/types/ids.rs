@@ -1,18 +1,18 @@
-//! Numbers and names: terms, places in the log, nodes, disks, sessions.
+//! Identifiers for terms, log entries, nodes, disks, clusters and client sessions.
 
 use std::fmt;
 
-/// The largest cluster. A larger one costs more and is hardly more available.
+/// The maximum number of nodes. Larger clusters cost more and gain little availability.
 pub const MAX_CLUSTER_SIZE: u64 = 9;
 
-/// A period with at most one leader (§5.1). 0 before the first election.
+/// An election term, which has at most one leader (§5.1). It is 0 before the first election.
 pub type Term = u64;
-/// A place in the log. The first entry has index 1; 0 is the place before it (§5.3).
+/// A log index (§5.3). The first entry has index 1, and 0 is the position before it.
 pub type Index = u64;
-/// Identifies one client request inside one process, to send the answer back to it.
+/// Identifies a client request within one process, so that the response can be routed back.
 pub type Token = u64;
 
-/// A member of the cluster: 1 … cluster size, printed `node_1`.
+/// The id of a cluster member, from 1 to the cluster size. Displayed as `node_1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
@@ -22,8 +22,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The identity of a data directory, drawn at random when it is made. A node that comes back with another one has lost
-/// its votes and its entries. Printed as 16 hexadecimal digits.
+/// The id of a data directory, chosen at random when the directory is created. A node that restarts with a different id
+/// has lost its votes and entries. Displayed as 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DiskId(pub u64);
 
@@ -33,7 +33,7 @@ impl fmt::Display for DiskId {
     }
 }
 
-/// The name of a cluster; the first entry of its log makes it. Printed as 16 hexadecimal digits.
+/// The id of a cluster, set by the first entry of its log. Displayed as 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u64);
 
@@ -43,8 +43,8 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// The identity of an entry, printed `index@term`. The term comes first in the order: that is "at least as up-to-date"
-/// in §5.4.1.
+/// The id of a log entry, displayed as `index@term`. Ids are ordered by term and then by index, which is the "at least
+/// as up-to-date" comparison of §5.4.1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
     pub term: Term,
@@ -52,7 +52,7 @@ pub struct EntryId {
 }
 
 impl EntryId {
-    /// The place before the first entry, where every two logs agree.
+    /// The position before the first entry, at which all logs match.
     pub const ZERO: EntryId = EntryId { term: 0, index: 0 };
 
     pub fn new(index: Index, term: Term) -> EntryId {
@@ -66,11 +66,10 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// A client's session (thesis §6.3), printed `born-nonce`, for example `17-9f3a01c2d4e5f607`.
+/// The id of a client session (thesis §6.3), displayed as `born-nonce`, for example `17-9f3a01c2d4e5f607`.
 ///
-/// `born` is an index that was already committed when the session was made, so all entries of the session come after
-/// it. This lets the store tell a new session from an evicted one, without an entry that opens the session: see
-/// `store`.
+/// `born` is an index that was already committed when the session was created, so all of the session's entries come
+/// after it. This lets `store` distinguish a new session from an evicted one, without a log entry to open the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
     pub born: Index,
@@ -83,14 +82,14 @@ impl fmt::Display for ClientId {
     }
 }
 
-/// One numbered request of a session. `seq` counts from 1.
+/// Identifies one request of a session: the session id, and a sequence number that starts at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
     pub client: ClientId,
     pub seq: u64,
 }
 
-/// More than half. Any two majorities of a cluster share a node (§5.2).
+/// Returns the quorum size for a cluster of `size` nodes. Any two majorities overlap (§5.2).
 pub fn majority(size: usize) -> usize {
     size / 2 + 1
 }

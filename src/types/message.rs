@@ -1,4 +1,7 @@
-//! What nodes say to each other (Figure 2; pre-vote is thesis §9.6).
+//! The messages between nodes: the RPCs of Figure 2 and Figure 13 of the Raft paper, and a few extensions.
+//!
+//! A request and its reply are separate one-way messages, so a reply repeats the parts of the request that its receiver
+//! needs. The paper's `candidateId` and `leaderId` are not fields: the sender is known from the connection.
 
 use std::sync::Arc;
 
@@ -6,26 +9,28 @@ use super::command::Entry;
 use super::ids::{DiskId, EntryId, Index, NodeId, Term};
 use super::record::SnapshotMeta;
 
-/// The most entries in one AppendEntries. The wire format refuses more.
+/// The maximum number of entries in one AppendEntries. The decoder rejects more.
 pub const MAX_APPEND_ENTRIES: usize = 512;
-/// The most bytes of entries in one AppendEntries, counted as on the wire. A single entry always has fewer, even one of
-/// 64 KiB whose bytes all become escapes of six.
+/// The maximum encoded size of the entries in one AppendEntries. A single entry always fits, even 64 KiB of text in
+/// which every byte needs a six-byte escape.
 pub const MAX_APPEND_BYTES: usize = 512 * 1024;
-/// The most bytes of a snapshot in one InstallSnapshot. On the wire they are at worst twice as many: the text of a
-/// snapshot is quoted already.
+/// The maximum size of the snapshot chunk in one InstallSnapshot. Encoding at most doubles it, because the strings in a
+/// snapshot are already escaped.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
-/// One message from one node to another. Every message, even a pre-vote, carries its sender's current term. The
-/// receiver compares terms first, and in one place (§5.1).
+/// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
+    /// The sender's current term, even in a pre-vote: the `term` argument or result of every RPC. The receiver checks
+    /// it in one place, before it handles the body (§5.1).
     pub term: Term,
+    /// The remaining arguments or results.
     pub body: Body,
 }
 
 impl Message {
-    /// The latest term of which the sender's log is known to hold an entry, or zero. A leader begins its term with an
-    /// entry.
+    /// Returns the latest term from which the sender's log is known to have an entry, or 0. For a leader this is its
+    /// current term, because it starts the term by appending an entry.
     pub fn shown_term(&self) -> Term {
         match self.body.kind() {
             Kind::FromLeader => self.term,
@@ -34,7 +39,7 @@ impl Message {
         }
     }
 
-    /// The same message as earlier versions sent it: an AppendEntries without the checksum.
+    /// Returns a copy in the format of older versions, whose AppendEntries has no checksum.
     pub fn without_sum(&self) -> Message {
         let mut message = self.clone();
         if let Body::AppendEntries { sum, .. } = &mut message.body {
@@ -43,7 +48,7 @@ impl Message {
         message
     }
 
-    /// About how many bytes of memory it takes.
+    /// Returns the approximate size of the message in memory, in bytes.
     pub fn weight(&self) -> usize {
         let held = match &self.body {
             Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.weight()).sum(),
@@ -54,58 +59,84 @@ impl Message {
     }
 }
 
-/// Who sends a message, and who answers it.
+/// Classifies a message as a request, a reply or a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Only the leader of the term sends it. A follower answers it.
+    /// A request from the leader of the term to a follower: AppendEntries or InstallSnapshot.
     FromLeader,
-    /// A node that wants to lead asks for a vote. Its log ends at `last`. A peer answers it.
+    /// A request for a vote or pre-vote. `last` is the candidate's last log entry.
     FromCandidate { last: EntryId },
-    /// It answers a message of the receiver.
+    /// A reply to a request.
     Answer,
-    /// It answers nothing, and needs no answer.
+    /// A notification, which needs no reply.
     Notice,
 }
 
+/// The arguments or results of an RPC, except for the term, which is [`Message::term`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// "Would you vote for me in the term after mine?" Neither side changes its term or its vote for this question. (A
-    /// newer term is adopted, as with any message.)
+    /// Extension (thesis §9.6): asks whether the receiver would vote for the sender in the next term. The fields are
+    /// those of [`Body::RequestVote`]. A pre-vote increments no term and records no vote, but a receiver with an older
+    /// term adopts the sender's, as with any message.
     PreVote { last: EntryId, voter: Option<DiskId> },
-    /// "Yes" or "no" to a [`Body::PreVote`].
+    /// Extension (thesis §9.6): the reply to [`Body::PreVote`]. `granted` corresponds to `voteGranted`.
     PreVoteReply { granted: bool },
-    /// RequestVote (§5.2): `last` is the candidate's last entry. `voter` is the disk with which the voter was
-    /// readmitted, if it was: the voter may still lack the entry that says so.
-    RequestVote { last: EntryId, voter: Option<DiskId> },
-    /// The vote, or a refusal.
-    RequestVoteReply { granted: bool },
-    /// AppendEntries (§5.3): `prev` precedes `entries`; `commit` is the leader's commit index. `heartbeat` marks the
-    /// one that the heartbeat timer sends: receivers log it. `round` counts the times that the leader asked whether it
-    /// still leads. The answer repeats it, so no answer to an older message can confirm a read (thesis §6.4).
+    /// RequestVote arguments (Figure 2, §5.2).
     ///
-    /// `sum` is the checksum of the leader's log through `prev`; earlier versions do not send it. A `prev` of term 0
-    /// answers a follower whose snapshot ends there: the leader has no such entry.
+    /// - `last`: `lastLogIndex` and `lastLogTerm`.
+    /// - `voter` (extension): the disk with which the receiver was readmitted, if it was. The receiver may not have the
+    ///   readmit entry yet.
+    RequestVote { last: EntryId, voter: Option<DiskId> },
+    /// RequestVote results (Figure 2). `granted` is `voteGranted`.
+    RequestVoteReply { granted: bool },
+    /// AppendEntries arguments (Figure 2, §5.3).
+    ///
+    /// - `prev`: `prevLogIndex` and `prevLogTerm`. As an extension, term 0 with a nonzero index tells a follower that
+    ///   the leader has no entry at that index, where the follower's snapshot ends.
+    /// - `commit`: `leaderCommit`.
+    /// - `entries`: `entries[]`.
+    /// - `heartbeat` (extension): set if the heartbeat timer triggered the message, so that the receiver can log it.
+    /// - `round` (extension, thesis §6.4): numbers the leader's attempts to confirm its leadership. The reply echoes
+    ///   it, so that a reply to an older message cannot confirm a read.
+    /// - `sum` (extension): the checksum of the leader's log up to and including `prev`. Older versions omit it.
     AppendEntries { prev: EntryId, commit: Index, heartbeat: bool, round: u64, entries: Vec<Entry>, sum: Option<u32> },
-    /// The follower's log equals the leader's through `index`, on the follower's disk.
+    /// AppendEntries results with `success` = true (Figure 2).
+    ///
+    /// - `index` (extension): the follower's log matches the leader's up to and including this index, and is synced to
+    ///   disk. The leader uses it for `matchIndex`.
+    /// - `round` (extension): echoed from the request.
     Matched { index: Index, round: u64 },
-    /// The follower has no entry `prev`, or cannot compare it.
+    /// AppendEntries results with `success` = false (Figure 2): the follower lacks the entry `prev`, or has compacted
+    /// it.
+    ///
+    /// - `prev`, `round` (extensions): echoed from the request.
+    /// - `conflict` (the optimization at the end of §5.3): a hint for the leader's `nextIndex`.
     Rejected { prev: EntryId, conflict: Conflict, round: u64 },
-    /// InstallSnapshot (§7): a piece of the snapshot's text, from byte `offset` on.
+    /// InstallSnapshot arguments (Figure 13, §7).
+    ///
+    /// - `meta`: `lastIncludedIndex` and `lastIncludedTerm`, and as extensions the snapshot's size and checksums.
+    /// - `offset`: `offset`, in bytes.
+    /// - `data`: `data[]`, a chunk of the snapshot's text. There is no `done`: the last chunk ends at `meta.bytes`.
     InstallSnapshot { meta: SnapshotMeta, offset: u64, data: Arc<str> },
-    /// The follower holds the first `through` bytes of that snapshot.
+    /// InstallSnapshot results. Figure 13 has only the term, so all fields are extensions.
+    ///
+    /// - `last`, `crc`: identify the snapshot.
+    /// - `through`: how many bytes of the snapshot the follower has stored so far.
     SnapshotTaken { last: EntryId, crc: u32, through: u64 },
-    /// A sign of life from a follower: a long message from its leader is still arriving, and is not whole yet.
+    /// Extension: a keep-alive from a follower that is still receiving a long message from its leader.
     Receiving,
-    /// The term of the request is over. The answer names no round and no entry: the receiver may lead this term too,
-    /// and the numbers of an older term say nothing about this one.
+    /// The reply to an AppendEntries or InstallSnapshot whose `term` < `currentTerm` (step 1 in Figure 2 and
+    /// Figure 13). It echoes no round or index: the receiver may by now be the leader of the new term, and would
+    /// mistake them for values from that term.
     TermIsOver,
-    /// The sender remembers another disk of the receiver, and ignores all that it says. If `disk` is the receiver's
-    /// own: the sender has committed what the receiver's log contradicts, and takes no entries from it.
+    /// Extension: the sender trusts the receiver only with `disk`, and ignores its messages from any other disk. If
+    /// `disk` is the receiver's current disk, the receiver's log conflicts with entries that the sender has committed,
+    /// and the sender accepts no entries from it.
     Refused { disk: DiskId },
 }
 
-/// A piece of the snapshot that a leader must send to a follower. The owner of the file makes an InstallSnapshot of
-/// this term from it, with at most `bytes` bytes from `offset` on, in whole characters.
+/// An instruction to send a snapshot chunk to a follower. The owner of the snapshot file turns it into an
+/// InstallSnapshot for `term`, with at most `bytes` bytes starting at `offset`, cut at a character boundary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SendChunk {
     pub to: NodeId,
@@ -115,9 +146,10 @@ pub struct SendChunk {
     pub bytes: usize,
 }
 
-/// A piece of a snapshot that has come from a leader. Store it after the stored part of the same snapshot (`offset` 0
-/// starts a new one). Then step with `Input::ChunkStored`, or after the last piece with `Input::SnapshotStored` or
-/// `Input::SnapshotBroken`. The loop need not wait for any of this.
+/// An instruction to store a snapshot chunk received from the leader (Figure 13, steps 2 and 3).
+///
+/// Append it to the stored part of the same snapshot; `offset` 0 starts a new one. Then step with `Input::ChunkStored`,
+/// or after the last chunk with `Input::SnapshotStored` or `Input::SnapshotBroken`. This may happen asynchronously.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreChunk {
     pub meta: SnapshotMeta,
@@ -125,20 +157,21 @@ pub struct StoreChunk {
     pub data: Arc<str>,
 }
 
-/// How a follower's log differs from the leader's where the leader expects `prev` (§5.3, fast backing up).
+/// Describes how a follower's log differs from the leader's at `prev`, so that the leader can back up `nextIndex` by
+/// more than one entry at a time (end of §5.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conflict {
-    /// The follower's log has an entry of another term there. This is its first entry of that term.
+    /// The follower's entry at that index has a different term. The value is the follower's first entry of that term.
     Term(EntryId),
-    /// The follower's log ends before `prev`. This is the first index that it lacks.
+    /// The follower's log ends before `prev`. The value is the first missing index.
     ///
-    /// If the index is after `prev`, a snapshot has replaced `prev` and all before this index: the leader should go on
-    /// from here.
+    /// As an extension, an index after `prev` means that the follower has compacted all entries before that index, and
+    /// that the leader should continue from there.
     Lacks(Index),
 }
 
 impl Conflict {
-    /// The first place where the logs may differ.
+    /// Returns the first index at which the logs may differ.
     pub fn index(self) -> Index {
         match self {
             Conflict::Term(first) => first.index,

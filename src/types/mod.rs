@@ -1,7 +1,7 @@
-//! The words of the algorithm: nodes, terms, entries, roles, messages, and the state that a disk keeps.
+//! The basic types of the algorithm: node ids, terms, log entries, roles, messages and persistent state.
 //!
-//! The names are those of the Raft paper (Ongaro & Ousterhout, 2014). These types hold data; [`Identity`] also
-//! says what an entry changes in it. [`field`] is the text of ids and numbers.
+//! Section and figure numbers refer to the Raft paper (Ongaro & Ousterhout, 2014). The types are mostly plain data;
+//! [`Identity`] also defines how entries change it. [`field`] formats and parses ids and checksums.
 
 mod command;
 pub mod field;

@@ -1,45 +1,47 @@
-//! What a node keeps on its disk (Figure 2, "persistent state").
+//! A node's persistent state (Figure 2), and the records in which it is stored.
 
 use super::command::Entry;
 use super::identity::Identity;
 use super::ids::{EntryId, Index, NodeId, Term};
 
-/// One change of what a node must not forget (Figure 2, "persistent state"). A node's disk is a list of these;
-/// [`Persistent::apply`] defines their meaning.
+/// One change to the persistent state. A node stores a sequence of records, and replays them with
+/// [`Persistent::apply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// Term and vote in one record: a crash between the two would allow a second vote (§5.2).
+    /// `currentTerm` and `votedFor`. They share a record, because a crash between two could allow a second vote (§5.2).
     Vote { term: Term, voted_for: Option<NodeId> },
-    /// The next entry of the log.
+    /// Appends an entry to the log.
     Entry(Entry),
-    /// The entries from this index on are gone: they conflicted with the leader's (§5.3).
+    /// Removes the entries from index `from` onward, because they conflict with the leader's (§5.3).
     Truncate { from: Index },
-    /// What the committed part of the log says about cluster and disks.
+    /// The cluster id and the trusted disks, according to the committed log.
     Identity(Identity),
-    /// A snapshot holds everything through `id`; the log goes on with the records after this one. Always the first
-    /// record of a batch, which then repeats everything else.
+    /// Restarts the log after entry `id`, the last entry in a snapshot. It is always the first record of a batch, and
+    /// the rest of that batch repeats the remaining state.
     Base { id: EntryId, sum: u32 },
 }
 
-/// What a snapshot is, without its content. Snapshots with the same `last` have the same text on all nodes.
+/// The metadata of a snapshot. Snapshots with the same `last` have identical text on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// The last entry in it (Figure 13: lastIncludedIndex and lastIncludedTerm).
+    /// The last entry in the snapshot: `lastIncludedIndex` and `lastIncludedTerm` in Figure 13.
     pub last: EntryId,
-    /// The running checksum of the log through `last`.
+    /// The running checksum of the log up to and including `last`.
     pub sum: u32,
-    /// Length of its text and the text's CRC-32.
+    /// The length of the snapshot's text.
     pub bytes: u64,
+    /// The CRC-32 of the snapshot's text.
     pub crc: u32,
 }
 
-/// What a node knows after it has read its disk.
+/// The persistent state, as recovered from disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Persistent {
     pub current_term: Term,
     pub voted_for: Option<NodeId>,
-    /// The last entry in the snapshot, `0@0` without one; and the running checksum of the log through it.
+    /// The last entry in the snapshot, or `0@0` if there is no snapshot.
     pub base: EntryId,
+    /// The running checksum of the log up to and including `base`.
     pub base_sum: u32,
     /// The entries after `base`.
     pub entries: Vec<Entry>,
@@ -51,24 +53,24 @@ impl Persistent {
         self.entries.last().map_or(self.base, |entry| entry.id)
     }
 
-    /// The entry at `index`, if it is still in the log.
+    /// Returns the entry at `index`, or `None` if it is compacted or does not exist.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
         self.entries.get(index.checked_sub(self.base.index + 1)? as usize)
     }
 
-    /// Is `id` in the log, or the last entry of the snapshot?
+    /// Returns true if `id` is in the log, or is the last entry in the snapshot.
     pub fn has(&self, id: EntryId) -> bool {
         id == self.base || self.entry(id.index).is_some_and(|entry| entry.id == id)
     }
 
-    /// Now a snapshot holds everything through `id`.
+    /// Discards the entries up to and including `id`, which a snapshot now covers.
     pub fn compact(&mut self, id: EntryId, sum: u32) {
         assert!(self.has(id), "a snapshot through {id} of a log {}..{}", self.base, self.last());
         self.entries.drain(..(id.index - self.base.index) as usize);
         (self.base, self.base_sum) = (id, sum);
     }
 
-    /// Applies one record. The error says why the record cannot follow the ones before it.
+    /// Applies a record. Returns an error if it is inconsistent with the earlier records.
     pub fn apply(&mut self, record: Record) -> Result<(), String> {
         match record {
             Record::Vote { term, voted_for } => {
@@ -104,7 +106,7 @@ impl Persistent {
                 }
                 self.identity = identity;
             }
-            // The old entries through `id` stay until the snapshot is there: a crash may come first.
+            // Keep the entries up to `id`: the node may have crashed before it finished writing the snapshot.
             Record::Base { id, .. } if self.has(id) => self.entries.truncate((id.index - self.base.index) as usize),
             Record::Base { id, sum } => {
                 if id.index <= self.base.index {
@@ -131,7 +133,7 @@ mod tests {
         let mut read = Persistent { current_term: 2, ..Persistent::default() };
         assert_eq!(read.apply(base(5, 2)), Ok(()));
         for wrong in [
-            // Snapshots only grow, and the entries in one are committed.
+            // A snapshot never moves backward, and its entries are committed, so they cannot change.
             base(4, 2),
             base(5, 1),
             entry(5, 2),

@@ -3,7 +3,7 @@
 use crate::text::names;
 
 names! {
-    /// What a node is at the moment (§5.1; the pre-candidate is thesis §9.6), with the word in texts and in `status`.
+    /// A node's current role (§5.1; thesis §9.6 for the pre-candidate), with its name in messages and in `status`.
     Role:
     Follower "follower",
     PreCandidate "pre-candidate",
@@ -12,7 +12,7 @@ names! {
 }
 
 impl Role {
-    /// The word in the ROLE column of the log.
+    /// Returns the label for the ROLE column of the log output.
     pub fn column(self) -> &'static str {
         match self {
             Role::Follower => "FOLLOWER",
@@ -22,7 +22,7 @@ impl Role {
         }
     }
 
-    /// The letter of the role, where there is no room for its name.
+    /// Returns a one-letter abbreviation.
     pub fn letter(self) -> char {
         match self {
             Role::Follower => 'F',

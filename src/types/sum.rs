@@ -4,18 +4,21 @@ use super::command::{Command, Entry};
 use super::ids::EntryId;
 use crate::text::checksum::crc32;
 
-/// The part of an entry that goes into the running checksum of a log.
+/// The part of an entry's command that the running checksum covers.
 #[derive(Clone, Copy, Debug)]
 pub enum Content<'a> {
     Noop,
+    /// The string of a [`Command::Append`].
     Text(&'a str),
-    /// [`Command::words`].
+    /// Any other command, as formatted by [`Command::words`].
     Words(&'a str),
 }
 
-/// Extends the running checksum of a log by one entry: CRC-32 over index, term and content of all entries so far. Two
-/// logs with the same checksum through an index are equal through it. The sum leaves out the disks that a no-op names:
-/// the log lines do not show them, and a reader of the lines must compute the same sum.
+/// Extends a running checksum by one entry.
+///
+/// The checksum is the CRC-32 of the index, term and content of all entries so far, so logs with the same checksum at
+/// an index match up to that index. It excludes the disks that a no-op registers: the log output does not show them,
+/// and the checksum must be computable from that output.
 pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
     let (kind, text) = match content {
         Content::Noop => (0, ""),
@@ -29,6 +32,7 @@ pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
     crc32(crc32(sum, &head), text.as_bytes())
 }
 
+/// Calls [`chain`] with the id and content of `entry`.
 pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
     match &entry.command {
         Command::Noop | Command::Names(_) => chain(sum, entry.id, Content::Noop),

@@ -1,5 +1,5 @@
-//! The requests of clients and the answers of nodes. A client need not wait for an answer before its next request: the
-//! answers come in the order of the requests.
+//! The client protocol: requests and their responses. Clients may pipeline requests, and the responses arrive in
+//! request order.
 //!
 //! ```text
 //! append "x"                          ok 3@1 · redirect … · error … · unknown 3@1 …
@@ -20,8 +20,8 @@
 //! faults                              those in force, lines like fault cut 2 3, then end-of-faults
 //! ```
 //!
-//! An answer of many lines ends with a line that begins with `end`. Bad input gets one `error …` line, then the
-//! connection is closed.
+//! The last line of a multi-line response starts with `end`. After malformed input, the node sends one `error …` line
+//! and closes the connection.
 
 use std::fmt::{self, Write};
 use std::sync::Arc;
@@ -37,50 +37,51 @@ use crate::text::{Field, Fields, Form, TextError, Tokens, lines, one_of, plain, 
 use crate::types::field::{push_id, read_real_id, real_id};
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
 
-/// The most strings in one page of `log`.
+/// The maximum number of strings in one page of `log`.
 pub const LOG_PAGE: usize = 1000;
-/// The most strings in one page of `get`, and the most keys in one page of `keys`.
+/// The maximum number of strings in one page of `get`.
 pub const GET_PAGE: usize = 4096;
+/// The maximum number of keys in one page of `keys`.
 pub const KEYS_PAGE: usize = 1000;
-/// The most text in one page of `log` or `get`, in bytes on the wire. A longer string has a page of its own.
+/// The maximum encoded size of the strings in one page of `log` or `get`. A longer string gets a page to itself.
 pub const PAGE_BYTES: usize = 256 * 1024;
 
-/// A sync that takes longer than this means a slow disk. etcd warns at the same limit.
+/// A sync that takes longer than this is reported as a slow disk. etcd uses the same threshold.
 pub const SLOW_SYNC: Duration = Duration::from_secs(1);
 
-/// A client's request. The leader answers a read, with all that was committed before it. With `local` the
-/// node that was asked answers, with what it knows.
+/// A client request. Reads are linearizable and served by the leader, unless `local` is set: then any node serves them
+/// from its own copy, which may be stale.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Append a string; with a session, at most once.
+    /// Appends a string to the lab's log. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
-    /// Change the list of a key; with a session, at most once.
+    /// Replaces or extends the list at a key. With a session, it is applied at most once.
     Write { session: Option<Session>, write: Arc<KeyWrite> },
-    /// A page of the list of a key, from its string number `from` on (numbers start at 1).
+    /// Reads a page of the list at a key, starting at the 1-based position `from`.
     Get { key: Arc<str>, from: u64, local: bool },
-    /// A page of the keys that have a list, in the order of their bytes, from this one on.
+    /// Reads a page of keys in byte order, starting at `from`.
     Keys { from: Option<Arc<str>>, local: bool },
-    /// Trust the node again, with the disk that it has come back with.
+    /// Trusts a node again, with the new disk that it has restarted with.
     Readmit { node: NodeId },
-    /// An id for a new session.
+    /// Requests an id for a new session.
     Session,
-    /// A page of the committed strings of the lab's log, from this index on.
+    /// Reads a page of the committed strings in the lab's log, starting at index `from`.
     Log { from: Index, local: bool },
-    /// The node's state.
+    /// Requests the node's state.
     Status,
-    /// How long the node has been waiting for its disk.
+    /// Requests the duration of the disk sync in progress.
     Disk,
-    /// The lines of the node's log as they come; with `past`, first the lines that the node still remembers; with
-    /// `marks`, each with its [`Mark`](crate::event::mark::Mark).
+    /// Streams the node's log output. With `past`, it starts with the recent lines. With `marks`, each line has its
+    /// [`Mark`](crate::event::mark::Mark).
     Watch { past: bool, marks: bool },
-    /// Break the node in this way, if it was started with faults on.
+    /// Injects a fault, if the node was started with `--faults on`.
     Fault(Fault),
-    /// The faults that are in force at the node.
+    /// Lists the node's active faults.
     Faults,
 }
 
 impl Request {
-    /// The request that puts this command into the log. `None`: only a leader appends such a command.
+    /// Returns the request that appends `command` to the log, or `None` for a command that only a leader creates.
     pub fn for_command(command: Command) -> Option<Request> {
         match command {
             Command::Append { session, text } => Some(Request::Append { session, text }),
@@ -89,12 +90,13 @@ impl Request {
         }
     }
 
-    /// Does it change anything? All other requests are questions.
+    /// Returns true if the request has side effects. All other requests are queries.
     pub fn is_change(&self) -> bool {
         matches!(self, Request::Append { .. } | Request::Write { .. } | Request::Readmit { .. } | Request::Fault(_))
     }
 
-    /// Can only the leader answer this? The answer must contain everything that was committed before the request.
+    /// Returns true for a linearizable read. Only the leader can serve one, because the response must reflect every
+    /// write committed before the request.
     pub fn is_read(&self) -> bool {
         matches!(
             self,
@@ -102,13 +104,13 @@ impl Request {
         )
     }
 
-    /// Appends the request to a line, without `\n`.
+    /// Appends the encoded request to `out`, without `\n`.
     pub fn encode(&self, out: &mut String) {
         out.push_str(self.first_words());
         self.push_fields(out);
     }
 
-    /// Reads a request. `from=1` is left out: `log from=1` is `log`.
+    /// Parses a request. `from` defaults to 1, so `log` is the same as `log from=1`.
     pub fn decode(line: &str) -> Result<Request, TextError> {
         let tokens = &mut Tokens::new(line);
         let command = tokens.kind();
@@ -138,7 +140,7 @@ lines! { Request:
     "faults" Faults {} = [];
 }
 
-/// `from=5`: the list is sent from its string 5 on. 1 is left out.
+/// The start position of a page, such as `from=5`. The default, 1, is omitted.
 const FROM: Form<u64> = Form {
     push: |from, out| {
         if *from != 1 {
@@ -151,49 +153,49 @@ const FROM: Form<u64> = Form {
         _ => tokens.field("from="),
     },
 };
-/// `local` at the end of the line, or nothing.
+/// The optional `local` flag at the end of a line.
 const LOCAL: Form<bool> = Form {
     push: |local, out| out.push_str(if *local { " local" } else { "" }),
     take: |tokens| if tokens.is_empty() { Ok(false) } else { tokens.literal("local").map(|()| true) },
 };
 
-/// Why a request was not done.
+/// The reason why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorCode {
-    /// No leader is known; an election may be on its way. Or the node is not ready for a local read. Try again, here or
-    /// elsewhere.
+    /// No leader is known, perhaps because of an election, or the node is not ready for a local read. Retry on any
+    /// node.
     NoLeader,
-    /// Too many requests already wait. Try again later.
+    /// Too many requests are queued. Retry later.
     Busy,
-    /// No majority has taken the entry in time: it may still be committed. Or no majority has confirmed a read; then
-    /// the read gets no other answer. The connection is closed.
+    /// No majority acknowledged the request in time. A write may still be committed; a read gets no further response.
+    /// The node closes the connection.
     Unconfirmed,
-    /// The session was evicted, or is too old to be known: the node does not know whether the request was applied.
+    /// The session was evicted or is too old, so the node cannot tell whether the request was applied.
     SessionExpired,
-    /// An earlier request of the session has not been applied; `expected` is the next number.
+    /// An earlier request of the session has not been applied. `expected` is the next sequence number.
     SessionGap { expected: u64 },
-    /// The request was applied, but the node no longer has its answer.
+    /// The request was applied, but its result is no longer cached.
     SessionForgotten,
-    /// The list of the key, or all lists together, would grow beyond the limit: nothing changed.
+    /// The write would exceed the size limit of one list or of the whole store, and had no effect.
     Full,
-    /// The node is trusted already, or has not come back.
+    /// There is nothing to readmit: the node is already trusted, or has not reconnected yet.
     NotRefused,
     /// The node cannot be readmitted at present.
     CannotReadmit,
-    /// The first word of the line is no command.
+    /// The first word of the line is not a known command.
     UnknownCommand,
-    /// The line cannot be read; the connection is closed.
+    /// The line is malformed. The node closes the connection.
     BadRequest,
-    /// The connection is refused: too many are open.
+    /// The node has reached its connection limit, and refuses this connection.
     TooManyConnections,
-    /// A `hello` that names another cluster size, or a node that is not another member; or a fault that names such a
-    /// node.
+    /// A `hello` has a different cluster size, or a `hello` or fault refers to a node that is not a peer.
     NotThisCluster,
-    /// A `hello` of a process whose disk belongs to another cluster, or of a second process with the same node number.
+    /// A `hello` came from a node whose disk belongs to another cluster, or from a second process with the same node
+    /// id.
     OtherIdentity,
-    /// The node was started without `--faults on`: nothing was done.
+    /// The fault was ignored, because the node was started without `--faults on`.
     FaultsOff,
-    /// A code that this program does not know. The text begins with it.
+    /// A code that this version does not know. The code is the first word of the error text.
     Other,
 }
 
@@ -216,7 +218,7 @@ lines! { ErrorCode:
     "" Other {} = [];
 }
 
-/// The code. [`ErrorCode::Other`] has no word of its own: the text that follows begins with the unknown code.
+/// An error code. Nothing is written for [`ErrorCode::Other`], because the error text starts with the unknown code.
 const CODE: Form<ErrorCode> = Form {
     push: |code, out| {
         if *code != ErrorCode::Other {
@@ -236,12 +238,13 @@ const EXPECTED: Form<u64> = Form {
     take: |tokens| tokens.literal("expected").and_then(|()| tokens.value("the expected number")),
 };
 
-/// How fresh an answer is.
+/// Tells a client how up to date the result of a read is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The last entry that the answering node has applied.
+    /// The last index that the responding node has applied.
     pub applied: Index,
-    /// How long ago it last heard a leader, or as leader a majority. `None`: not since it started.
+    /// The time since the node last heard from a leader or, as leader, from a majority. `None` if it has not since
+    /// startup.
     pub heard: Option<Duration>,
 }
 
@@ -255,51 +258,51 @@ const SEEN: Form<Seen> = Form {
     },
 };
 
-/// A node's answer, line by line.
+/// One line of a node's response to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The string is committed, as this entry.
+    /// The write was committed as this entry.
     Appended(EntryId),
-    /// The node took the string as this entry. Whether the entry will be committed is not known yet.
+    /// The write was appended as entry `id`, but the node does not know whether it will be committed.
     Unknown { id: EntryId, why: String },
-    /// Ask the leader.
+    /// The node is not the leader. Send the request to `address`.
     Redirect { leader: NodeId, address: String },
-    /// The request was not done.
+    /// The request failed.
     Error { code: ErrorCode, text: String },
-    /// The new session.
+    /// The id of the new session.
     Session(ClientId),
-    /// One string of `log`.
+    /// One string in a page of `log`.
     Entry { id: EntryId, text: Arc<str> },
-    /// The end of a page of `log`: ask for `next` to go on. After the last committed string `next` is `commit + 1`.
+    /// Ends a page of `log`. The next page starts at `next`, which is `commit + 1` after the last page.
     End { next: Index, commit: Index },
-    /// One string of `get`.
+    /// One string in a page of `get`.
     Value(Arc<str>),
-    /// The end of a page of `get`: `next` is the number to ask from to go on, `total + 1` at the end of the list.
-    /// `changed` is the last entry that changed the list.
+    /// Ends a page of `get`. The next page starts at `next`, which is `total + 1` after the last page. `changed` is the
+    /// last entry that modified the list.
     EndOfValues { next: u64, total: u64, changed: EntryId, seen: Seen },
-    /// `get`: there is no such key.
+    /// The key of a `get` does not exist.
     NoKey { key: Arc<str>, seen: Seen },
-    /// One key of `keys`, and how many strings its list has.
+    /// One key in a page of `keys`, with the length of its list.
     Key { key: Arc<str>, values: u64 },
-    /// The end of a page of `keys`: ask from `next` to go on; `None` at the end.
+    /// Ends a page of `keys`. The next page starts at `next`, which is `None` after the last page.
     EndOfKeys { next: Option<Arc<str>>, seen: Seen },
     /// The state of the node.
     Status(Box<NodeStatus>),
-    /// How long the node's current sync has taken so far, in tenths of a second; zero if there is none.
+    /// The duration of the sync in progress, to a tenth of a second, or zero if there is none.
     Disk { syncing: Duration },
-    /// Lines of the log follow; the first `past` of them are from before the request.
+    /// The node's log output follows. The first `past` lines predate the request.
     Watching { node: NodeId, past: u64 },
-    /// The fault is active now; for a pause or a crash: it comes now.
+    /// The fault is now active. A pause or crash starts after this response.
     Faulted,
-    /// One line of `faults`: this is in force.
+    /// One active fault in the response to `faults`.
     InForce(Fault),
-    /// The end of `faults`.
+    /// Ends the response to `faults`.
     EndOfFaults,
-    /// For a person at the port: the possible requests.
+    /// A summary of the requests, for interactive use.
     Help,
 }
 
-/// The answer to a person's `help`.
+/// The text of the response to `help`.
 const HELP: &str =
     "one request per line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
@@ -311,27 +314,29 @@ impl Answer {
         Answer::Error { code, text: text.to_string() }
     }
 
-    /// The answer to a local read at a node whose copy may lack its data. Released clients retry after `no-leader`.
+    /// Returns the error for a local read on a node whose copy may be incomplete. It uses the code `no-leader`, because
+    /// released clients retry on that code.
     pub(crate) fn not_ready(why: &str) -> Answer {
         Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY}{why}"))
     }
 
-    /// The reason, if this answer says that the node is not ready for a local read.
+    /// Returns the reason if this is the error of a node that is not ready for a local read.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
         if let Answer::Error { code: ErrorCode::NoLeader, text } = self { text.strip_prefix(NOT_READY) } else { None }
     }
 
-    /// Has the node given up reading a request, for lack of time or memory? The same line may succeed later.
+    /// Returns true if the node stopped reading the request because of a timeout or a memory limit. A retry may
+    /// succeed.
     #[doc(hidden)]
     pub fn is_incomplete_request(&self) -> bool {
         let Answer::Error { code: ErrorCode::BadRequest, text } = self else { return false };
         text.ends_with(UNFINISHED_LINE) || *text == LineError::NoRoom.to_string()
     }
 
-    /// The answer to a line that [`Request::decode`] could not read.
+    /// Returns the error response for a line that [`Request::decode`] rejected.
     pub fn refusing(line: &str, error: &TextError) -> Answer {
-        // A node also understands the `hello` of its peers.
+        // The same port also accepts a peer's `hello`.
         let commands = [Request::kinds(), vec!["hello"]].concat();
         let (code, text) = match Tokens::new(line).peek() {
             "" => (ErrorCode::BadRequest, format!("expected {}, found {}", one_of(&commands), shorten(line))),
@@ -341,7 +346,7 @@ impl Answer {
         Answer::Error { code, text }
     }
 
-    /// Appends the answer to a line, without `\n`.
+    /// Appends the encoded response to `out`, without `\n`.
     pub fn encode(&self, out: &mut String) {
         out.push_str(self.first_words());
         self.push_fields(out);
@@ -350,19 +355,19 @@ impl Answer {
         }
     }
 
-    /// Reads one line of an answer, and skips the fields that it does not know.
+    /// Parses one line of a response, ignoring unknown fields.
     pub fn decode(line: &str) -> Result<Answer, TextError> {
         let mut tokens = Tokens::new(line);
         let first = tokens.peek();
         tokens.about(first);
-        // The line of an entry begins with its id, not with a word.
+        // An entry's line starts with its id instead of a keyword.
         let kind = if real_id(first).is_some() { "" } else { tokens.word("an answer")? };
         tokens.fields_by_name();
         Answer::take_fields(kind, &mut tokens)
     }
 }
 
-/// The line of the protocol.
+/// Formats the response as on the wire.
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut line = String::new();
@@ -396,9 +401,9 @@ lines! { Answer:
 }
 
 const ID: Form<EntryId> = Form { push: |id, out| id.push_field("", out), take: read_real_id };
-/// The same at the beginning of a line, so without a space.
+/// An entry id at the start of a line, without a leading space.
 const FIRST_ID: Form<EntryId> = Form { push: |id, out| push_id(out, *id), take: read_real_id };
-/// `past=5`. 0 is left out.
+/// The field `past=5`, which is omitted if it is 0.
 const PAST: Form<u64> = Form {
     push: |past, out| {
         if *past != 0 {
@@ -407,7 +412,7 @@ const PAST: Form<u64> = Form {
     },
     take: |tokens| Ok(Fields::new(tokens).find("past=")?.unwrap_or(0)),
 };
-/// `host:port`. Whether the host exists is not checked.
+/// An address in the form `host:port`. The host is not resolved.
 const ADDRESS: Form<String> = Form {
     push: |address, out| out.extend([" ", address]),
     take: |tokens| {
@@ -417,7 +422,7 @@ const ADDRESS: Form<String> = Form {
 };
 
 const STRING: Form<Arc<str>> = Form { push: push_string, take: |tokens| Ok(Arc::from(&*tokens.string("the string")?)) };
-/// The words at the end of a line, if there are any.
+/// Optional free text at the end of a line.
 const WORDS: Form<String> = Form {
     push: |words, out| {
         if !words.is_empty() {

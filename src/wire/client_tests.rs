@@ -72,7 +72,7 @@ const ANSWERS: &[&str] = &[
     "ok watching node_1 past=5",
 ];
 
-/// The tests below see only the examples, so a row without one would go untested.
+/// The other tests use only the examples, so a table row without one would be untested.
 #[test]
 fn every_row_of_the_tables_has_an_example() {
     for (rows, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
@@ -88,7 +88,7 @@ fn answer(answer: &Answer) -> String {
     out
 }
 
-/// Reads an answer, and writes what it means.
+/// Decodes a response and encodes it again.
 fn answer_again(line: &str) -> Option<String> {
     Answer::decode(line).ok().map(|answered| answer(&answered))
 }
@@ -101,7 +101,7 @@ fn requests_come_back_and_no_other_line_reads() {
         });
         let mut out = String::new();
         request.ok()?.encode(&mut out);
-        // `from=1` is read, but never written.
+        // The decoder accepts `from=1`, but the encoder omits it.
         Some(if line.replace(" from=1", "") == out { line.to_owned() } else { out })
     };
     lines_come_back(REQUESTS, again);
@@ -122,7 +122,7 @@ fn answers_come_back_and_need_all_their_words() {
         let line = answer(&error);
         assert!(line.starts_with(&format!("error {word}")) && Answer::decode(&line) == Ok(error), "{line}");
     }
-    // A line may end here: free text at its end may be missing, and so may the later fields of a status.
+    // A truncated line is still valid if it lacks only free text or optional status fields.
     let may_end = |line: &str| {
         ANSWERS.contains(&line)
             || line.starts_with("error ")
@@ -134,7 +134,7 @@ fn answers_come_back_and_need_all_their_words() {
             assert_eq!(answer_again(&line[..end]), None, "{}", &line[..end]);
         }
     }
-    // An answer may have more words than this version knows.
+    // A response may have extra fields that this version does not know.
     nothing_else_reads(ANSWERS, |line| {
         let known = answer_again(line)?;
         assert_eq!(answer_again(&known), Some(known), "{line}");
@@ -160,7 +160,7 @@ fn a_refusal_names_the_command_or_what_is_wrong_with_it() {
     }
 }
 
-/// The words after each line are those of a later version.
+/// The extra fields simulate a newer version.
 #[test]
 fn an_answer_of_another_version_is_read_as_far_as_it_is_known() {
     let ends_with_words =
@@ -193,7 +193,7 @@ fn the_status_of_another_version_is_read_as_far_as_it_is_known() {
         Ok(Answer::Status(status)) => *status,
         other => panic!("{line}: {other:?}"),
     };
-    // The answer of a node of the first released version, commit 98df1f8.
+    // A response from the first released version, commit 98df1f8.
     let first = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 leader-commit=110 \
                  snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
                  progress=node_2:111:110,node_3:111:110 heard=0.092 size=3 uptime=3.8 syncs=40 sent=164";

@@ -1,4 +1,4 @@
-//! The text of an entry, the same on the wire and on disk:
+//! The text format of a log entry, used both on the wire and on disk:
 //!
 //! ```text
 //! 3@1 no-op
@@ -37,33 +37,33 @@ pub const PUT: Form<Arc<KeyWrite>> = Form { push: push_write, take: |tokens| rea
 pub const APPEND_TO: Form<Arc<KeyWrite>> =
     Form { push: push_write, take: |tokens| read_write(tokens, WriteKind::Append) };
 
-/// Appends the text of an entry to a line.
+/// Appends the encoded entry to `out`.
 pub fn push_entry(out: &mut String, entry: &Entry) {
     push_id(out, entry.id);
     out.push(' ');
     push_command(out, &entry.command);
 }
 
-/// Reads an entry: the inverse of [`push_entry`].
+/// Parses an entry written by [`push_entry`].
 pub fn read_entry(tokens: &mut Tokens) -> Result<Entry, TextError> {
     Ok(Entry { id: read_real_id(tokens)?, command: read_command(tokens)? })
 }
 
-/// Appends the text of a command.
+/// Appends the encoded command to `out`.
 pub fn push_command(out: &mut String, command: &Command) {
     out.push_str(command.first_words());
     command.push_fields(out);
 }
 
-/// Takes a command: the inverse of [`push_command`]. More may follow it in the line.
+/// Parses a command written by [`push_command`], and leaves the rest of the line in `tokens`.
 pub fn read_command(tokens: &mut Tokens) -> Result<Command, TextError> {
     let kind = tokens.kind();
     let text = tokens.clone().rest();
     let mut command = Command::take_fields(kind, tokens)?;
     match &mut command {
         Command::Names(names) if **names == Names::default() => command = Command::Noop,
-        // The first released version wrote this entry. It must be written again with the same characters, because the
-        // running checksum of the log covers them.
+        // The entry uses the quoting of the first released version. It must be re-encoded identically, because the
+        // running checksum of the log covers its text.
         Command::Write { write, .. } if is_plainly_quoted(&text[..text.len() - tokens.clone().rest().len()]) => {
             Arc::make_mut(write).plain = true;
         }
@@ -78,7 +78,7 @@ fn push_names(names: &Arc<Names>, out: &mut String) {
     names.disks.iter().for_each(|(node, disk)| _ = write!(out, " {node}={disk}"));
 }
 
-/// Takes all names that follow `no-op`. There may be none.
+/// Parses the optional cluster id and disks that follow `no-op`.
 fn read_names(tokens: &mut Tokens) -> Result<Arc<Names>, TextError> {
     let cluster = if tokens.begins("cluster=") { Some(tokens.field("cluster=")?) } else { None };
     let mut disks = BTreeMap::new();
@@ -115,7 +115,7 @@ fn push_write(write: &Arc<KeyWrite>, out: &mut String) {
     write.push_strings(out);
 }
 
-/// Takes the key and all strings before the end of the line or the next word.
+/// Parses a key and its values, up to the end of the line or the next unquoted token.
 fn read_write(tokens: &mut Tokens, kind: WriteKind) -> Result<Arc<KeyWrite>, TextError> {
     let key = read_key(tokens)?;
     if kind == WriteKind::Put && &*key == LOG_KEY {
@@ -155,7 +155,7 @@ fn push_session(session: &Option<Session>, out: &mut String) {
     }
 }
 
-/// Takes the session and the number of the request. Without a session, a string comes next.
+/// Parses a session id and a sequence number. Returns `None` if a quoted string or the end of the line comes next.
 fn read_session(tokens: &mut Tokens) -> Result<Option<Session>, TextError> {
     if tokens.begins("\"") || tokens.peek().is_empty() {
         return Ok(None);
@@ -205,7 +205,7 @@ mod tests {
         Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
     }
 
-    /// The size of an AppendEntries is measured with `wire_bytes`: no entry may be longer on the wire than that.
+    /// Also checks that `wire_bytes` is an upper bound, because the size limit of an AppendEntries relies on it.
     #[test]
     fn entries_come_back_and_no_other_line_reads() {
         let again = |line: &str| {
@@ -215,7 +215,7 @@ mod tests {
         };
         lines_come_back(ENTRIES, again);
         nothing_else_reads(ENTRIES, again);
-        // These lines look right, but no correct node writes them.
+        // These lines look plausible, but no correct node writes them.
         for bad in [
             "0@1 no-op",
             "1@0 no-op",
@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    /// All nodes have a running checksum over exactly these characters.
+    /// The running checksum on every node covers this exact text.
     #[test]
     fn a_change_that_the_first_released_version_wrote_stays_in_its_words() {
         let line = "2@1 put 1-267fc8dfcd9bdd4c 1 \"k\u{ad}y\" \"back\\\\u{ad}slash\" \"\u{feff}mark\\n\u{200b}\"";

@@ -1,6 +1,6 @@
-//! Reads lines from a stream, and limits what a stranger can send: a line has at most [`MAX_LINE_BYTES`], or a lower
-//! limit, and is UTF-8 without control characters. The long lines of all strangers together also have a limit, the
-//! [`Budget`]. How slowly a stranger may send is limited by the time-outs of the stream.
+//! Reads lines from an untrusted stream. A line must be UTF-8 without control characters, and is limited to
+//! [`MAX_LINE_BYTES`] or a lower limit. A shared [`Budget`] bounds the total memory for long lines on untrusted
+//! connections. Slow senders are limited by the stream's own timeouts.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -10,40 +10,40 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::MAX_LINE_BYTES;
 use crate::text::{find, unpoisoned};
 
-/// The buffer of a quiet connection, in bytes: ten thousand idle ones take 40 MiB together.
+/// The buffer size of an idle connection. Ten thousand idle connections need 40 MiB.
 const FIRST_BUFFER_BYTES: usize = 4 * 1024;
-/// The buffer for a long line: the longest entry fits.
+/// The buffer size for a long line, enough for a string of the maximum length.
 const LONG_BUFFER_BYTES: usize = 128 * 1024;
-/// The most long buffers that are kept for the next long line of any reader. New memory for each such line would take a
-/// third of the reader's time.
+/// The maximum number of long buffers kept for reuse. Allocating one for each long line would take a third of a
+/// reader's time.
 const SPARE_BUFFERS: usize = 16;
-/// A busy connection reads up to this many bytes at once. A buffer that grew larger for a long line shrinks again.
+/// The buffer size of a busy connection. A buffer that has grown beyond this for a long line shrinks afterward.
 const BUSY_BUFFER_BYTES: usize = 256 * 1024;
 
 /// The result of a read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Line<'a> {
-    /// A line, without its `\n`, and without a `\r` before that.
+    /// A line without its `\n` or `\r\n`.
     Complete(&'a str),
-    /// The stream has ended after a complete line.
+    /// The stream ended at a line boundary.
     End,
 }
 
-/// Why there is no line. All but `Io` are the sender's fault.
+/// An error while reading a line. All variants except `Io` are caused by the sender's input.
 #[derive(Debug)]
 pub enum LineError {
-    /// Also a time-out: the bytes so far are kept, and reading can go on.
+    /// An I/O error or a timeout. The buffered bytes are kept, so the read can be retried.
     Io(io::Error),
-    /// The stream ended in the middle of a line. The first part might have another meaning than the whole line, so it
-    /// is no [`Line`]; [`LineReader::begun`] has it.
+    /// The stream ended in the middle of a line. A truncated line could change its meaning, so it is not returned as a
+    /// [`Line`]. It is available from [`LineReader::buffered`].
     Cut,
-    /// Longer than this many bytes.
+    /// The line exceeds this limit, in bytes.
     TooLong(usize),
-    /// The line is long, and the lines of others use all the memory for long lines.
+    /// The line needs a larger buffer, but the shared [`Budget`] is exhausted.
     NoRoom,
-    /// The first byte that is not UTF-8; positions in a line start at 0.
+    /// The line has invalid UTF-8 at the zero-based byte offset `at`.
     NotUtf8 { at: usize },
-    /// A control character, with its position. Within strings they are written as escapes.
+    /// The line has a control character at byte offset `at`. Control characters in strings must be escaped.
     Control { byte: u8, at: usize },
 }
 
@@ -64,11 +64,11 @@ impl fmt::Display for LineError {
 
 impl std::error::Error for LineError {}
 
-/// The memory that the long lines of many readers may take together.
+/// A memory limit, in bytes, that many readers share for their long lines.
 #[derive(Debug)]
 pub struct Budget {
     left: AtomicUsize,
-    /// Long buffers that nobody uses.
+    /// Unused long buffers, kept for reuse.
     spare: Mutex<Vec<Vec<u8>>>,
 }
 
@@ -77,10 +77,12 @@ impl Budget {
         Arc::new(Budget { left: AtomicUsize::new(bytes), spare: Mutex::default() })
     }
 
+    /// Reserves `bytes`. Returns false if not enough are available.
     pub fn take(&self, bytes: usize) -> bool {
         self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(bytes)).is_ok()
     }
 
+    /// Releases `bytes` reserved by [`Budget::take`].
     pub fn give_back(&self, bytes: usize) {
         self.left.fetch_add(bytes, Ordering::AcqRel);
     }
@@ -101,16 +103,18 @@ impl Budget {
     }
 }
 
+/// A buffered reader that splits a stream into validated lines.
 #[derive(Debug)]
 pub struct LineReader<R> {
     stream: R,
-    /// The longest line, its end included.
+    /// The maximum length of a line, including its line ending.
     most: usize,
-    /// The budget for the buffer's bytes beyond [`FIRST_BUFFER_BYTES`], and how many of them are taken.
+    /// The budget that pays for buffer space beyond [`INITIAL_BUFFER_BYTES`].
     budget: Option<Arc<Budget>>,
+    /// The number of bytes currently reserved from the budget.
     taken: usize,
     buffer: Vec<u8>,
-    /// `buffer[start..end]` has arrived and was not handed out; up to `searched` it holds no `\n`.
+    /// `buffer[start..end]` holds the unconsumed input, and `buffer[start..searched]` is known to contain no `\n`.
     start: usize,
     searched: usize,
     end: usize,
@@ -121,7 +125,7 @@ impl<R: Read> LineReader<R> {
         LineReader::with(stream, MAX_LINE_BYTES, None)
     }
 
-    /// A reader of lines of at most `most` bytes; the budget limits long ones, too.
+    /// Creates a reader for lines of at most `max_len` bytes. Buffers for long lines count against `budget`.
     pub fn within(stream: R, most: usize, budget: &Arc<Budget>) -> LineReader<R> {
         LineReader::with(stream, most, Some(budget.clone()))
     }
@@ -130,7 +134,7 @@ impl<R: Read> LineReader<R> {
         LineReader { stream, most, budget, taken: 0, buffer: Vec::new(), start: 0, searched: 0, end: 0 }
     }
 
-    /// The other side is a peer: from now on it may send lines of [`MAX_LINE_BYTES`], outside the budget.
+    /// Lifts the limits for a peer: lines may be up to [`MAX_LINE_BYTES`], and no longer count against the budget.
     pub fn trust(&mut self) {
         self.give_back(Vec::new());
         (self.most, self.budget) = (MAX_LINE_BYTES, None);
@@ -140,13 +144,13 @@ impl<R: Read> LineReader<R> {
         &mut self.stream
     }
 
-    /// True if the next line has fully arrived, so [`LineReader::read`] will not wait.
+    /// Returns true if a complete line is buffered, so that [`LineReader::read`] will not block.
     pub fn has_line(&mut self) -> bool {
         self.find_newline().is_some()
     }
 
-    /// Reads once from the stream, unless the next line has fully arrived. True: [`LineReader::read`] will not wait,
-    /// except at the end of the stream.
+    /// Reads once from the stream, unless a complete line is already buffered. Returns true if a line is complete, the
+    /// line is too long, or the stream has ended.
     pub fn advance(&mut self) -> Result<bool, LineError> {
         if self.has_line() || self.end - self.start >= self.most {
             return Ok(true);
@@ -157,12 +161,12 @@ impl<R: Read> LineReader<R> {
         Ok(self.fill().map_err(LineError::Io)? == 0 || self.has_line())
     }
 
-    /// What has arrived of the next line.
+    /// Returns the buffered input, starting at the next line.
     pub fn begun(&self) -> &[u8] {
         &self.buffer[self.start..self.end]
     }
 
-    /// The next line; waits for it. After an error other than `Io` the stream is of no more use.
+    /// Returns the next line, blocking until it is complete. Any error other than `Io` makes the stream unusable.
     pub fn read(&mut self) -> Result<Line<'_>, LineError> {
         while !self.advance()? {}
         let Some(newline) = self.find_newline() else {
@@ -187,7 +191,7 @@ impl<R: Read> LineReader<R> {
         found.map(|_| self.searched)
     }
 
-    /// Reads once from the stream: how many bytes came, 0 at its end.
+    /// Reads once into the buffer. Returns the number of bytes read, or 0 at the end of the stream.
     fn fill(&mut self) -> io::Result<usize> {
         loop {
             match self.stream.read(&mut self.buffer[self.end..]) {
@@ -201,9 +205,9 @@ impl<R: Read> LineReader<R> {
         }
     }
 
-    /// False: the line needs a longer buffer, and the budget has nothing left.
+    /// Compacts and resizes the buffer before a read. Returns false if it must grow, but the budget is exhausted.
     fn make_room(&mut self) -> bool {
-        // A full buffer belongs to a busy connection, or to a long line.
+        // A full buffer indicates a busy connection or a long line.
         let full = self.end == self.buffer.len();
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -212,7 +216,7 @@ impl<R: Read> LineReader<R> {
             self.start = 0;
         }
         let size = self.buffer.len();
-        // Between two lines, a reader with a budget gives its long buffer back for other readers.
+        // Between lines, a reader with a budget releases its long buffer for other readers.
         let keep = if self.budget.is_some() { FIRST_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
         if self.end == 0 && size > keep {
             let long = std::mem::replace(&mut self.buffer, vec![0; keep]);
@@ -223,7 +227,7 @@ impl<R: Read> LineReader<R> {
         true
     }
 
-    /// False: the budget has nothing left.
+    /// Enlarges the buffer. Returns false if the budget is exhausted.
     fn grow(&mut self) -> bool {
         let size = self.buffer.len();
         let Some(budget) = &self.budget else {
@@ -252,7 +256,7 @@ impl<R: Read> LineReader<R> {
 }
 
 impl<R> LineReader<R> {
-    /// Returns a long buffer and its bytes to the budget.
+    /// Returns a long buffer and the reserved bytes to the budget.
     fn give_back(&mut self, buffer: Vec<u8>) {
         if let Some(budget) = &self.budget {
             budget.keep(buffer);
@@ -268,8 +272,9 @@ impl<R> Drop for LineReader<R> {
     }
 }
 
+/// Checks that a line is UTF-8 without control characters.
 fn checked(line: &[u8]) -> Result<&str, LineError> {
-    // A loop without an early end checks many bytes at a time, in vector instructions.
+    // The fold has no early exit, so the compiler can vectorize it.
     if line.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f))
         && let Some(at) = line.iter().position(u8::is_ascii_control)
     {
@@ -284,7 +289,7 @@ mod tests {
     use crate::effort::cases;
     use crate::text::random::Random;
 
-    /// Gives a text in pieces of random length, with interruptions and time-outs between them.
+    /// Yields its bytes in chunks of random length, interleaved with interruptions and timeouts.
     struct Pieces<'a> {
         bytes: &'a [u8],
         random: Random,
@@ -408,7 +413,7 @@ mod tests {
         assert_eq!(next(&mut too_long), Err("the line is longer than 40000 bytes".to_string()));
         drop(too_long);
         assert_eq!(left(), 128 * 1024);
-        // A trusted peer uses nothing of the budget.
+        // A trusted peer does not use the budget.
         let mut peer = LineReader::within(text.as_bytes(), 40_000, &budget);
         peer.trust();
         assert!(matches!(peer.read(), Ok(Line::Complete(_))));

@@ -1,15 +1,15 @@
-//! Closes a connection so that its last answer arrives.
+//! Closes a connection without losing the last response.
 
 use std::io::Read;
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
-/// The server reads from a connection that it closes for at most this long, and at most this many bytes.
+/// Limits on the time spent and the bytes discarded while closing a connection.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 * 1024 * 1024;
 
-/// Ends the answers, then reads what the caller still sends. Closing a socket with unread bytes in it would reset the
-/// connection, and the last answer could be lost.
+/// Shuts down the write half, then discards any remaining input. Closing a socket with unread input would reset the
+/// connection, and the client could lose the last response.
 pub fn linger(mut stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
     let deadline = Instant::now() + LINGER;

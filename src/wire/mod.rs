@@ -1,17 +1,18 @@
-//! The wire format. Nodes and clients talk to a node on one port. Each message is one line of UTF-8 that ends with
-//! `\n`, so a person can talk to a node with `nc`.
+//! The wire protocol. A node serves peers and clients on the same port. Each message is one line of UTF-8 that ends
+//! with `\n`, so `nc` works as a client.
 //!
-//! - [`lines`]: reads lines from a stream, with the limits that keep a stranger from harming the node
-//! - [`entry`]: the text of an entry, shared with the log on disk
-//! - [`peer`]: `hello` and the messages of the algorithm
-//! - [`fault`]: the faults that a client can order
-//! - [`slots`]: how many connections a server keeps, and which one it closes for a new one;
-//!   [`linger`](mod@linger): how it closes a connection
-//! - [`client`]: requests and answers; `status`: the answer with the state of a node; `timers`: its election timeout
+//! - [`lines`]: reads lines from a stream, with limits on untrusted input
+//! - [`entry`]: the text format of a log entry, which is also used on disk
+//! - [`peer`]: the `hello` handshake and the Raft messages
+//! - [`fault`]: the faults that a client can inject
+//! - [`slots`]: limits a server's connections, and evicts idle ones;
+//!   [`linger`](mod@linger): closes a connection gracefully
+//! - [`client`]: client requests and responses; `status`: the response with a node's state; `timers`: the request for
+//!   its election timeout
 //!
-//! Everything is strict: fields in one order, nothing unknown, nothing twice, each number within a named limit. Only an
-//! answer may have more fields than its reader knows, or fewer: the client may be of another version than the node. No
-//! encoder adds the `\n`; the caller does.
+//! Parsing is strict: fields have a fixed order, unknown and duplicate fields are errors, and every number has a limit.
+//! Only a response to a client may have extra or missing fields, because client and node may be different versions.
+//! Encoders leave it to the caller to add the `\n`.
 
 pub mod client;
 pub mod entry;
@@ -24,11 +25,11 @@ pub(crate) mod status;
 #[doc(hidden)]
 pub mod timers;
 
-/// The longest line, in bytes, its `\n` included: 1 MiB. A full AppendEntries takes little more than half
+/// The maximum length of a line, including the `\n`: 1 MiB. A full AppendEntries needs just over half of that
 /// ([`MAX_APPEND_BYTES`](crate::types::message::MAX_APPEND_BYTES)).
 pub const MAX_LINE_BYTES: usize = 1024 * 1024;
-/// The longest line of a client, in bytes, its `\n` included: 512 KiB. The longest request has
-/// [`MAX_TEXT_BYTES`](crate::types::MAX_TEXT_BYTES) of text, of which no byte takes more than 6 on the wire.
+/// The maximum length of a client's request, including the `\n`: 512 KiB. A request has at most
+/// [`MAX_TEXT_BYTES`](crate::types::MAX_TEXT_BYTES) of text, and escaping expands a byte to at most 6.
 pub const MAX_REQUEST_BYTES: usize = 512 * 1024;
 
 const _: () = assert!(6 * crate::types::MAX_TEXT_BYTES + 3 * crate::types::MAX_VALUES + 4096 < MAX_REQUEST_BYTES);

@@ -1,5 +1,5 @@
-//! The messages between nodes, one line each. A node opens with `hello`. The other side answers with a `hello` (or with
-//! one `error …` line) and then only reads; the first node writes messages.
+//! Encodes and decodes the messages between nodes, one per line. The connecting node sends a `hello`, and the other
+//! node replies with its own `hello` or an `error …` line. After that, only the connecting node sends messages.
 //!
 //! ```text
 //! hello node_2 of 3 disk=9f3a01c2d4e5f607
@@ -19,8 +19,8 @@
 //! refused term=4 disk=9f3a01c2d4e5f607
 //! ```
 //!
-//! The decoder refuses what no correct node can say: a log with a term after its sender's, a gap between entries, terms
-//! that fall.
+//! The decoder rejects messages that no correct node can send, such as an entry with a later term than the sender's, a
+//! gap between indexes, or decreasing terms.
 
 use std::fmt::Write;
 use std::iter;
@@ -33,7 +33,7 @@ use crate::types::message::MAX_APPEND_ENTRIES;
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{Disk, DiskId, Entry, EntryId, Hello, MAX_CLUSTER_SIZE, NodeId, SnapshotMeta, Term};
 
-// What follows `term=` in each message.
+// The fields that follow `term=` in each message.
 lines! { Body:
     "append-entries" AppendEntries { prev, commit, heartbeat, round, entries, sum } =
         [PREV prev "commit=" commit "heartbeat=" heartbeat "round=" round "entries=" entries "sum=" sum];
@@ -63,7 +63,7 @@ pub fn encode_hello(hello: &Hello, out: &mut String) {
     }
 }
 
-/// Reads a `hello`. It checks that the hello is possible in some cluster, not that it is of this one.
+/// Parses a `hello`. Checks that it is well-formed, but not that the sender belongs to this cluster.
 pub fn decode_hello(line: &str) -> Result<Hello, TextError> {
     let tokens = &mut Tokens::new(line);
     tokens.about("hello");
@@ -93,7 +93,7 @@ pub fn encode(message: &Message, out: &mut String) {
     message.body.push_fields(out);
 }
 
-/// Reads a message: [`encode`]'s inverse.
+/// Parses a message written by [`encode`].
 pub fn decode(line: &str) -> Result<Message, TextError> {
     let tokens = &mut Tokens::new(line);
     let kind = tokens.word("a message")?;
@@ -104,7 +104,7 @@ pub fn decode(line: &str) -> Result<Message, TextError> {
     impossible(&message).map_or(Ok(message), |why| Err(tokens.error(why)))
 }
 
-/// What no correct node can say.
+/// Returns an error message if no correct node could have sent this message.
 fn impossible(Message { term, body }: &Message) -> Option<String> {
     let too_new = |id: EntryId| (id.term > *term).then(|| format!("{id} is newer than the sender's term {term}"));
     match body {
@@ -135,7 +135,7 @@ fn impossible(Message { term, body }: &Message) -> Option<String> {
     }
 }
 
-/// The term of a leader's message that has begun to arrive; `begun` is the beginning of its line.
+/// Returns the term of a partially received AppendEntries or InstallSnapshot, given the start of its line.
 pub fn arriving_term(begun: &[u8]) -> Option<Term> {
     let begun = &begun[..begun.len().min(64)];
     let rest =
@@ -144,7 +144,7 @@ pub fn arriving_term(begun: &[u8]) -> Option<Term> {
     str::from_utf8(&rest[..end]).ok()?.parse().ok()
 }
 
-/// `entries=2`, then the entries.
+/// A count such as `entries=2`, followed by the entries.
 impl Field for Vec<Entry> {
     fn push_field(&self, name: &str, out: &mut String) {
         (self.len() as u64).push_field(name, out);
@@ -172,7 +172,7 @@ impl Field for Vec<Entry> {
     }
 }
 
-/// Fields at the end of a line that may be missing.
+/// Implements `Field` for optional values at the end of a line.
 macro_rules! last_fields {
     ($($type:ty),+) => {$(
         impl Field for Option<$type> {
@@ -187,10 +187,10 @@ macro_rules! last_fields {
     )+};
 }
 
-// The disk of a voter that was readmitted; the checksum, which earlier versions do not send.
+// The disk of a readmitted voter, and the log checksum, which older versions omit.
 last_fields!(DiskId, u32);
 
-/// `prev=5@2`, or `prev=5@0` if the leader has no entry 5.
+/// The field `prev=5@2`, or `prev=5@0` if the leader has no entry at index 5.
 const PREV: Form<EntryId> = Form {
     push: |prev, out| {
         out.push_str(" prev=");
@@ -200,7 +200,7 @@ const PREV: Form<EntryId> = Form {
 };
 struct Prev(EntryId);
 
-/// `data "…"`
+/// A name followed by a quoted string: `data "…"`.
 impl Field for Arc<str> {
     fn push_field(&self, name: &str, out: &mut String) {
         out.extend([" ", name, " "]);
@@ -221,7 +221,7 @@ values! {
     };
 }
 
-/// The id that stands for a conflict in the line. Term 0: the log ends before this index.
+/// Returns the entry id that encodes a conflict on the wire. Term 0 stands for [`Conflict::Lacks`].
 fn id_of(conflict: Conflict) -> EntryId {
     match conflict {
         Conflict::Term(first) => first,

@@ -104,7 +104,7 @@ fn what_no_correct_node_can_say_is_refused() {
     }
 }
 
-/// A snapshot quotes all characters that would need many bytes.
+/// A snapshot's text is already escaped, so quotes and backslashes are the worst case for a chunk.
 #[test]
 fn the_largest_messages_fit_a_line() {
     let text = "x".repeat(MAX_APPEND_BYTES / MAX_APPEND_ENTRIES);

@@ -1,6 +1,6 @@
-//! The limit on a server's open connections: each one holds a slot. When all slots are taken, the server closes the
-//! connection that has been idle longest, and its slot goes to the next caller. Otherwise a client whose machine has
-//! vanished would hold its slot for ever.
+//! Limits the number of a server's open connections. Each connection holds a slot. When all slots are in use, a new
+//! connection evicts the one that has been idle longest. Without eviction, a client whose machine has disappeared would
+//! hold its slot forever.
 
 use std::collections::BTreeMap;
 use std::net::{Shutdown, TcpStream};
@@ -10,14 +10,16 @@ use std::time::{Duration, Instant};
 
 use crate::text::unpoisoned;
 
-/// [`Slots::take_soon`] closes no connection that has been idle for less than this. On a busy machine the thread of
-/// such a connection may not have read the next request yet.
+/// [`Slots::take_soon`] evicts only connections that have been idle for at least this long. On a busy machine, a
+/// connection may appear idle only because its thread has not read the next request yet.
 const FRESH: Duration = Duration::from_secs(1);
 
+/// A fixed-size pool of connection slots.
 #[derive(Debug)]
 pub struct Slots {
+    /// The total number of slots.
     most: usize,
-    /// The next number for a caller or for the beginning of an idle time. The smallest number is the oldest.
+    /// A counter that provides slot ids, and orders the connections by the time at which they became idle.
     next: AtomicU64,
     taken: Mutex<Taken>,
     given_back: Condvar,
@@ -26,7 +28,7 @@ pub struct Slots {
 #[derive(Debug)]
 struct Taken {
     connections: BTreeMap<u64, Holder>,
-    /// When a caller last got a slot.
+    /// When a slot was last acquired.
     got_at: Instant,
 }
 
@@ -34,17 +36,17 @@ struct Taken {
 struct Holder {
     stream: Arc<TcpStream>,
     activity: Arc<Mutex<Activity>>,
-    /// Requests under way. A connection whose client waits for answers is not idle either.
+    /// The number of requests in flight. A connection is not evicted while its client is waiting for a response.
     unanswered: Arc<AtomicUsize>,
 }
 
-/// It changes twice for each request, so each connection has its own lock for it.
+/// The state of a connection. It changes twice per request, so each connection has its own lock for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
-    /// Its number among the idle ones, and since when it is idle.
+    /// Idle, with a sequence number (lowest is oldest) and the time at which it became idle.
     Idle(u64, Instant),
     Busy,
-    /// Its slot has gone to another caller.
+    /// Evicted in favor of another connection.
     Closed,
 }
 
@@ -54,7 +56,7 @@ pub struct Slot {
     slots: Arc<Slots>,
     number: u64,
     activity: Arc<Mutex<Activity>>,
-    /// How many requests have no answer yet, while the connection's thread already reads on.
+    /// The number of requests that the connection's thread has read, but that have no response yet.
     pub unanswered: Arc<AtomicUsize>,
 }
 
@@ -64,14 +66,14 @@ impl Slots {
         Arc::new(Slots { most, next: AtomicU64::new(0), taken: Mutex::new(taken), given_back: Condvar::new() })
     }
 
-    /// A slot for this connection, which is idle until [`Slot::busy`] is called. `None`: all are taken, and no
-    /// connection is idle.
+    /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
+    /// all slots are in use and no connection is idle.
     pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
         self.take_from(&mut self.lock(), stream, Duration::ZERO)
     }
 
-    /// The same for many callers that come and go. It waits for a slot as long as some caller gets one every
-    /// `patience`, and it closes no connection that has just become idle.
+    /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
+    /// suits many short-lived connections. Returns `None` once no connection has acquired a slot for `timeout`.
     pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, patience: Duration) -> Option<Slot> {
         let mut taken = self.lock();
         loop {
@@ -87,7 +89,7 @@ impl Slots {
         }
     }
 
-    /// If all slots are taken, closes the connection that has been idle longest, provided that it was idle for `idle`.
+    /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
     fn take_from(self: &Arc<Slots>, taken: &mut Taken, stream: &Arc<TcpStream>, idle: Duration) -> Option<Slot> {
         if taken.connections.len() >= self.most && !taken.close_longest_idle(idle) {
             return None;
@@ -105,15 +107,17 @@ impl Slots {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Closes the connection that has been idle longest, to free a descriptor or a thread. False: none is idle.
+    /// Evicts the longest-idle connection, to free a file descriptor or a thread. Returns false if none is idle.
     pub fn make_room(&self) -> bool {
         self.lock().close_longest_idle(Duration::ZERO)
     }
 
+    /// Returns the total number of slots.
     pub fn most(&self) -> usize {
         self.most
     }
 
+    /// Returns the number of slots in use.
     pub fn taken(&self) -> usize {
         self.lock().connections.len()
     }
@@ -124,9 +128,9 @@ impl Slots {
 }
 
 impl Taken {
-    /// Closes the connection that has been idle longest. False: none has been idle for `least`.
+    /// Closes the longest-idle connection. Returns false if none has been idle for at least `min_idle`.
     fn close_longest_idle(&mut self, least: Duration) -> bool {
-        // The longest idle one so far stays locked, so that it cannot become busy before it is closed.
+        // The best candidate so far stays locked, so that it cannot become busy before it is closed.
         let idle = self.connections.iter().filter_map(|(number, connection)| {
             let activity = unpoisoned(connection.activity.lock());
             let Activity::Idle(order, since) = *activity else { return None };
@@ -138,24 +142,25 @@ impl Taken {
             number
         });
         let Some(gone) = longest.and_then(|number| self.connections.remove(&number)) else { return false };
-        // The connection's thread now reads the end of the stream, and ends.
+        // The connection's thread will read EOF and exit.
         let _ = gone.stream.shutdown(Shutdown::Both);
         true
     }
 }
 
 impl Slot {
-    /// From now on the connection waits for its client.
+    /// Marks the connection as waiting for its client, which allows it to be evicted.
     pub fn idle(&self) {
         self.set(Activity::Idle(self.slots.next(), Instant::now()));
     }
 
-    /// Its client has sent something. False: the slot has been given away, and the connection is closed.
+    /// Marks the connection as handling a request. Returns false if it has already been evicted and closed.
     #[must_use]
     pub fn busy(&self) -> bool {
         self.set(Activity::Busy)
     }
 
+    /// Sets the state, unless the connection has been evicted. Returns true on success.
     fn set(&self, next: Activity) -> bool {
         let mut activity = unpoisoned(self.activity.lock());
         if *activity != Activity::Closed {
@@ -178,7 +183,7 @@ mod tests {
     use std::io::{self, Read};
     use std::net::TcpListener;
 
-    /// The servers' ends of `count` connections, and their clients.
+    /// Opens `count` connections, and returns their server ends and client ends.
     fn accepted(count: usize) -> io::Result<(Vec<Arc<TcpStream>>, Vec<TcpStream>)> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let accept = || Ok((TcpStream::connect(listener.local_addr()?)?, Arc::new(listener.accept()?.0)));
@@ -214,7 +219,7 @@ mod tests {
         assert!(first.busy());
         std::thread::scope(|threads| {
             let waiting = threads.spawn(|| slots.take_soon(&streams[2], FRESH * 20));
-            // The second has sent nothing yet, and still has time to do so.
+            // The second connection has sent nothing yet, but is too new to be evicted.
             std::thread::sleep(FRESH / 4);
             assert!(second.busy() && !waiting.is_finished());
             drop(first);

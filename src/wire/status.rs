@@ -1,5 +1,5 @@
-//! The state of a node: the line that answers `status`. It gets no more fields, because a released client refuses those
-//! that it does not know. So a new fact has a request of its own, as `faults` has.
+//! The response to `status`, which describes a node's state. Do not add fields, because a released client rejects
+//! unknown ones. Add a separate request instead, like `faults`.
 
 use std::str::Split;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use crate::text::{Field, Fields, Form, Word, number, values};
 use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
-/// Lists each field once: its name in the line, its name in the struct, and its type, which decides how the value
-/// looks.
+/// Generates `NodeStatus` and its wire format from a list of fields. Each has a name on the wire, a name in the struct,
+/// and a type, which determines the format of the value. The fields after `later:` are optional.
 macro_rules! status {
     (
         $($(#[$doc:meta])* $name:literal $field:ident: $type:ty,)+
@@ -22,7 +22,7 @@ macro_rules! status {
             $($(#[$later_doc])* pub $later: Option<$later_type>,)+
         }
 
-        /// The fields of the line.
+        /// The wire format of the fields.
         pub(super) const STATUS: Form<Box<NodeStatus>> = Form {
             push: |status, out| {
                 $(status.$field.push_field($name, out);)+
@@ -44,61 +44,63 @@ status! {
     "last=" last: EntryId,
     "commit=" commit: Index,
     "applied=" applied: Index,
-    /// The highest commit index that this node has heard of.
+    /// The highest commit index that this node knows of.
     "leader-commit=" leader_commit: Index,
-    /// The last entry in the snapshot (`0@0` without one).
+    /// The last entry in the snapshot, or `0@0` if there is no snapshot.
     "snapshot=" snapshot: EntryId,
-    /// How many entries the log holds after it.
+    /// The number of log entries after the snapshot.
     "log-len=" log_len: u64,
-    /// Bytes of the log on disk that no snapshot covers yet, and of the snapshot.
+    /// The size on disk of the log that no snapshot covers yet.
     "log-bytes=" log_bytes: u64,
     "snapshot-bytes=" snapshot_bytes: u64,
-    /// Keys that have a list; the lab's log is one of them once it has a string.
+    /// The number of keys. The lab's log counts as one unless it is empty.
     "keys=" keys: u64,
-    /// Each peer, and whether this node has a connection to it.
+    /// Each peer, and whether this node is connected to it.
     "peers=" peers: Vec<(NodeId, bool)>,
-    /// As leader: `next_index` and `match_index` of each peer; else nothing.
+    /// The `next_index` and `match_index` of each peer. Empty unless the node is the leader.
     "progress=" progress: Vec<(NodeId, Index, Index)>,
-    /// How long ago it last heard a leader, or as leader a majority. `None`: not since it started.
+    /// The time since the node last heard from a leader or, as leader, from a majority. `None` if it has not since
+    /// startup.
     "heard=" heard: Option<Duration>,
+    /// The number of nodes in the cluster.
     "size=" size: u64,
-    /// How long the process has run; written in tenths of a second.
+    /// The time since startup, to a tenth of a second.
     "uptime=" uptime: Duration,
-    /// How often the process has synced its log (fdatasync).
+    /// The number of log syncs (fdatasync) since startup.
     "syncs=" syncs: u64,
-    /// How many messages the process has sent to its peers.
+    /// The number of messages sent to peers since startup.
     "sent=" sent: u64,
-    // Nodes of the first released version do not send the fields that follow.
+    // The first released version does not send the following fields.
     later:
-    /// The nodes that it does not trust, and why: the name of a [`Distrust`], `missing-entry` for the node itself, or a
-    /// reason that only later versions know.
+    /// The untrusted nodes, each with a reason: the name of a [`Distrust`], `missing-entry` for the node itself, or a
+    /// reason added by a newer version.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
-    /// How many entries the process has written to its log, and how many in a second, over the last second or more. All
-    /// entries of one turn of its loop are one batch, with one sync.
+    /// The number of entries written to the log since startup. The entries of one loop iteration share one sync.
     "entries=" entries: u64,
+    /// The rate of `entries`, measured over at least the last second.
     "entries-per-second=" entries_per_second: u64,
-    /// How many bytes the process has sent to its peers.
+    /// The number of bytes sent to peers since startup.
     "sent-bytes=" sent_bytes: u64,
-    /// The most items (messages, requests) that waited for one turn of the loop, over the last second or more.
+    /// The largest number of messages and requests queued for one loop iteration, over at least the last second.
     "queue=" queue: u64,
 }
 
-/// The word with which a node lists itself in `untrusted=` while it waits for a committed entry that it has lost.
+/// The reason that a node reports for itself in `untrusted=` while it waits for a committed entry that it has lost.
 pub(crate) const MISSING_ENTRY: &str = "missing-entry";
 
 impl NodeStatus {
-    /// Does the node say that it leads?
+    /// Returns true if the node reports that it is the leader.
     pub fn leads(&self) -> bool {
         self.leader == Some(self.node)
     }
 
-    /// Does the node say that its log conflicts with the leader's?
+    /// Returns true if the node reports that its log conflicts with the leader's.
     #[doc(hidden)]
     pub fn has_conflicting_log(&self) -> bool {
         self.lists_itself_as(Distrust::OtherCluster.name())
     }
 
-    /// Does the node say that it waits for a committed entry that it has lost?
+    /// Returns true if the node reports that it is waiting for a committed entry that it has lost.
     #[doc(hidden)]
     pub fn has_missing_entry(&self) -> bool {
         self.lists_itself_as(MISSING_ENTRY)
@@ -122,7 +124,7 @@ values! {
     Duration: "seconds like 12.3",
         |out, time| out.push_str(&format!("{}.{}", time.as_secs(), time.subsec_millis() / 100)),
         |word| decimal(word, 1);
-    // How long ago something was.
+    // The time since an event.
     Option<Duration>: "seconds like 0.012, or never",
         |out, time| {
             let words = time.map(|time| format!("{}.{:03}", time.as_secs(), time.subsec_millis()));
@@ -131,14 +133,14 @@ values! {
         |word| if word == "never" { Some(None) } else { decimal(word, 3).map(Some) };
 }
 
-/// Appends the items with commas between them, or `none`.
+/// Appends a comma-separated list, or `none` if it is empty.
 fn push_list<T>(out: &mut String, items: &[T], text: impl Fn(&T) -> String) {
     let items: Vec<String> = items.iter().map(text).collect();
     out.push_str(&if items.is_empty() { "none".to_owned() } else { items.join(",") });
 }
 
-/// Reads such a list. `item` makes an item from a node and the words after it. It may leave words over: a later version
-/// may write more.
+/// Parses a list written by [`push_list`]. `item` parses the colon-separated parts after each node id. It may ignore
+/// trailing parts, which a newer version may add.
 fn list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
     let item = |part: &str| {
         let mut words = part.split(':');
@@ -151,7 +153,7 @@ fn list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> 
     }
 }
 
-/// Seconds with this many digits after the point.
+/// Parses a number of seconds with exactly `digits` decimal places.
 fn decimal(text: &str, digits: usize) -> Option<Duration> {
     let (seconds, fraction) = text.split_once('.')?;
     let strict = fraction.len() == digits && fraction.bytes().all(|byte| byte.is_ascii_digit());

@@ -1,5 +1,5 @@
-//! The request `timers`, and its answer `timers election-timeout-ms=6000-10000`. It is not a `Request`, because a new
-//! variant of that enum would break programs that use the library.
+//! The `timers` request and its response, `timers election-timeout-ms=6000-10000`. It is not a `Request` variant,
+//! because adding one would break users of the library.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub(crate) fn answer((low, high): (Duration, Duration)) -> String {
     format!("{ANSWER}{}-{}\n", low.as_millis(), high.as_millis())
 }
 
-/// The lower bound of the election timeout in an answer.
+/// Parses a `timers` response, and returns the minimum election timeout.
 pub fn election_timeout(answer: &str) -> Option<Duration> {
     number(answer.strip_prefix(ANSWER)?.split_once('-')?.0).map(Duration::from_millis)
 }
