@@ -1,8 +1,8 @@
-//! The file `committed`: through which entry the log is committed.
+//! The file `committed`, which saves the last entry known to be committed.
 //!
-//! Raft does not need this: a restarted node learns its commit index from the next leader. `raft/saved_commit.rs` says
-//! what the node uses it for. The file is written after the log's sync, and is never synced itself: a crash can leave
-//! it behind the log, but not ahead. What cannot be written or read is ignored.
+//! Raft does not require this, because a restarted node learns the commit index from the leader. See
+//! `raft/saved_commit.rs` for how it is used. The file is written after the log is synced, and is never synced itself.
+//! After a crash it may therefore lag behind the log, but is never ahead of it. Read and write errors are ignored.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, Write};
@@ -14,30 +14,31 @@ use super::log_text::LogEnd;
 use crate::text::Tokens;
 
 const NAME: &str = "committed";
-/// More than any note has.
+/// An upper bound on the length of the file's line.
 const MAX_BYTES: u64 = 64;
 
+/// The open `committed` file, or `None` after an I/O error.
 #[derive(Debug)]
 pub(super) struct Note(Option<File>);
 
 impl Note {
-    /// Opens the file, or makes it. Also returns what it says.
+    /// Opens or creates the file. Also returns the saved commit, if the file has a valid one.
     pub(super) fn open(dir: &Path) -> (Note, Option<LogEnd>) {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(NAME));
         let said = file.as_ref().ok().and_then(read);
         (Note(file.ok()), said)
     }
 
-    /// Writes the note as `5@1 8f912eb4`: the entry, and the checksum of the log through it. An older, longer note may
-    /// leave something after the line.
+    /// Overwrites the file with a line such as `5@1 8f912eb4`: the entry, and the log's checksum up to that entry. The
+    /// file is not truncated, so the tail of a longer line may remain after it.
     pub(super) fn write(&mut self, LogEnd { last, sum }: LogEnd) {
         let line = format!("{last} {sum:08x}\n");
         self.0.take_if(|file| file.rewind().and_then(|()| file.write_all(line.as_bytes())).is_err());
     }
 }
 
-/// Removes the file of a lost log, and returns a line about it. Call it before the new log is written: after a crash in
-/// between, the next start would take the file for that of the new log.
+/// Removes a saved commit whose log is lost, and returns a log line if there was one. Must be called before the new log
+/// is written, or a crash could leave the stale file next to the new log.
 pub(super) fn discard(dir: &Path) -> Result<Option<String>, DiskError> {
     let (path, (_, said)) = (dir.join(NAME), Note::open(dir));
     let Some(LogEnd { last, .. }) = said else { return Ok(None) };

@@ -1,4 +1,5 @@
-//! A crash at every point of sealing, publishing and installing, and damage that no crash can cause.
+//! Tests of recovery from a crash at every point of rotating, publishing and installing, and of corruption that no
+//! crash can cause.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +11,7 @@ use super::tests::{ME, OWNER, SIZE, TempDir, entry, log_of, recover, vote, writt
 use super::{Owner, Receiver, Wal, open};
 use crate::types::{DiskId, Persistent, Record, SnapshotMeta};
 
-/// The content of a directory, without the files that each has.
+/// The contents of a data directory by file name, except for `lock` and `format`.
 type Files = BTreeMap<String, Vec<u8>>;
 
 fn files(dir: &Path) -> Files {
@@ -32,7 +33,7 @@ fn with(files: &Files, name: &str, bytes: &[u8]) -> Files {
     files
 }
 
-/// All the states in which a crash may leave these files while they are deleted, in any order.
+/// Returns every state that a crash can leave while the `garbage` files are being deleted in any order.
 fn being_deleted(files: &Files, garbage: &[&str]) -> Vec<Files> {
     let subsets = 0..1_u32 << garbage.len();
     let left = |subset: u32| {
@@ -45,8 +46,8 @@ fn being_deleted(files: &Files, garbage: &[&str]) -> Vec<Files> {
     subsets.map(left).collect()
 }
 
-/// What one write of `bytes` may leave of a new file: nothing, any beginning, or all of it, also with some pages not
-/// written.
+/// Returns possible contents of a new file after a crash during one write: every prefix of `bytes`, and copies with
+/// holes of unwritten data.
 fn torn(bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut left: Vec<Vec<u8>> = (0..=bytes.len()).map(|len| bytes[..len].to_vec()).collect();
     for from in (0..bytes.len()).step_by(7) {
@@ -59,7 +60,8 @@ fn torn(bytes: &[u8]) -> Vec<Vec<u8>> {
     left
 }
 
-/// Starts a node from these files, and checks that it has everything, can write and seal, and can start again.
+/// Opens a directory with these files, and asserts that it matches `history` and supports appending, rotating and
+/// reopening. Returns the log lines of the first startup.
 fn boots(files: &Files, history: &History, base: u64, point: &str) -> Vec<String> {
     let dir = TempDir::new();
     for (name, bytes) in files {
@@ -83,7 +85,7 @@ fn boots(files: &Files, history: &History, base: u64, point: &str) -> Vec<String
     let again = open(&dir.0, ME, SIZE).unwrap_or_else(|error| panic!("{point}, again: {error}"));
     history.expect(&again, base);
     assert_eq!((again.notes, again.wal.log_bytes()), (vec![], bytes), "{point}");
-    // It seals, publishes and starts once more.
+    // Rotate, publish and reopen once more.
     let mut wal = again.wal;
     let made = history.seal(&mut wal, next).unwrap().make().unwrap();
     wal.publish(made).unwrap().unwrap();
@@ -92,7 +94,8 @@ fn boots(files: &Files, history: &History, base: u64, point: &str) -> Vec<String
     notes
 }
 
-/// Checks the same files with the reader alone, which touches no disk: that is fast enough for every byte.
+/// Asserts that in-memory recovery from these files matches `history`. This is fast enough to run for every byte.
+/// Returns the numbers of the discarded log files.
 fn recovers(files: &Files, history: &History, base: u64, point: &str) -> Vec<u64> {
     let mut snapshots = Vec::new();
     let mut logs = Vec::new();
@@ -106,14 +109,15 @@ fn recovers(files: &Files, history: &History, base: u64, point: &str) -> Vec<u64
     }
     let found = recover(&snapshots, &logs).unwrap_or_else(|corruption| panic!("{point}: {corruption}"));
     history.expect_parts(&found.log.persistent, &history.store(base), base);
-    // NULs after the end change nothing: the length may be set ahead.
+    // Trailing NULs must not change the result, because files are extended in advance.
     let ahead: Vec<_> = logs.iter().map(|(number, bytes)| (*number, [bytes, &[0; 50][..]].concat())).collect();
     let ahead: Vec<_> = ahead.iter().map(|(number, bytes)| (*number, &bytes[..])).collect();
     assert_eq!(recover(&snapshots, &ahead).as_ref(), Ok(&found), "{point}");
     found.discard
 }
 
-/// Seals twice and publishes once, so that there is a snapshot, an old file and a new one.
+/// Writes a log, rotates it at entry 3, optionally publishes the snapshot, and appends two entries. Also returns the
+/// last index of the published snapshot, or 0.
 fn sealed_twice(dir: &TempDir, published: bool) -> (Wal, History, u64) {
     let (mut wal, mut history) = begin(dir);
     let made = history.seal(&mut wal, 3).unwrap().make().unwrap();
@@ -154,7 +158,7 @@ fn a_crash_at_any_point_of_sealing_and_publishing_leaves_a_node_that_starts() {
         for len in [0, 1, snapshot.len() / 2, snapshot.len()] {
             boots(&with(&sealed, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
         }
-        // The snapshot has its final name, and the old files are deleted.
+        // A crash after the rename, while the old files are deleted.
         wal.publish(made).unwrap().unwrap();
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
         for left in being_deleted(&with(&sealed, "snapshot.3", snapshot), garbage) {
@@ -179,8 +183,9 @@ fn a_snapshot_that_a_crash_prevented_is_still_due() {
     assert!(dir.open().unwrap().wal.grown_bytes() > grown);
 }
 
-/// A node was killed between `seal` and `publish`. After the restart it may not know yet that the base of its last file
-/// is committed. If it seals the log then, perhaps because its snapshot is damaged, the new file has an earlier base.
+/// A node that is killed between `rotate` and `publish` may not know after its restart that the base of its last file
+/// is committed. If it then rotates the log, for example to replace a corrupt snapshot, the new file has an earlier
+/// base.
 #[test]
 fn a_log_may_be_sealed_at_an_earlier_entry_than_before_a_restart() {
     for (rotten, through) in [(false, 5), (true, 3)] {
@@ -216,7 +221,7 @@ fn a_crash_at_any_point_of_installing_leaves_a_node_that_starts() {
         let dir = TempDir::new();
         let (mut wal, old, base) = sealed_twice(&dir, published);
         let before = files(&dir.0);
-        // The leader has more entries, and different ones from 9 on.
+        // The leader's log is longer, and differs from index 9 on.
         let mut new = old.clone();
         new.note(&[vote(5, 2), Record::Truncate { from: 9 }, entry(9, 5, "IX"), entry(10, 5, "X")]);
         let (meta, text) = new.snapshot(10);
@@ -231,7 +236,7 @@ fn a_crash_at_any_point_of_installing_leaves_a_node_that_starts() {
         for piece in pieces(meta, &text, 100) {
             boots(&with(&before, "received.1.tmp", &text.as_bytes()[..piece.offset as usize]), &old, base, "receive");
         }
-        // A crash while the new file is written, and then before the snapshot has its final name.
+        // A crash while the new file is written, or before the snapshot is renamed.
         let received = with(&before, "received.1.tmp", text.as_bytes());
         for (at, left) in torn(&opening).iter().enumerate() {
             let point = format!("install, {at}: {} of {} bytes", left.len(), opening.len());
@@ -241,7 +246,7 @@ fn a_crash_at_any_point_of_installing_leaves_a_node_that_starts() {
                 boots(&left_files, &old, base, &point);
             }
         }
-        // The snapshot has its final name, and the old files are deleted.
+        // A crash after the rename, while the old files are deleted.
         let installed = with(&with(&before, "wal.3", &opening), "snapshot.3", text.as_bytes());
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
         for left in being_deleted(&installed, garbage) {
@@ -252,7 +257,7 @@ fn a_crash_at_any_point_of_installing_leaves_a_node_that_starts() {
     }
 }
 
-/// Here the log before the new file has its base, so it does not matter whether the snapshot came.
+/// The existing log already contains the new file's base, so recovery succeeds with or without the snapshot.
 #[test]
 fn a_crash_while_a_snapshot_is_installed_of_what_the_log_holds_already_loses_nothing() {
     let dir = TempDir::new();
@@ -284,7 +289,7 @@ fn what_no_crash_leaves_is_refused() {
         let Corruption { file, what, .. } = recover(snapshots, logs).map(|_| why).unwrap_err();
         assert!(file == at && what.contains(why), "wal.{file}: {what}, not wal.{at}: {why}");
     };
-    // These are good:
+    // Valid directories.
     recover(&[], &[(1, &first)]).unwrap();
     recover(&[], &[(1, &first), (2, &second)]).unwrap();
     recover(&[(2, meta)], &[(2, &second)]).unwrap();
@@ -296,7 +301,7 @@ fn what_no_crash_leaves_is_refused() {
     refused(&[(2, meta)], &[(1, &first)], 2, "the file is missing, but snapshot.2 exists");
     refused(&[(2, meta)], &[], 2, "the file is missing, but snapshot.2 exists");
     refused(&[], &[(1, &first), (3, &second)], 2, "the file is missing, but wal.3 exists");
-    // A file with an unfinished end, and another file after it.
+    // A torn write in a file that is not the last, or whose snapshot exists.
     refused(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "because wal.2 exists");
     refused(&[], &[(1, b""), (2, &second)], 1, "the first records are missing");
     let torn = &second[..second.len() - 1];
@@ -306,7 +311,7 @@ fn what_no_crash_leaves_is_refused() {
     // A file of another node or of another disk.
     let other = log_of(&Owner { disk: DiskId(1), ..OWNER }, std::slice::from_ref(&opening)).0;
     refused(&[], &[(1, &first), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
-    // Bases that differ from the log before them.
+    // Base records that are misplaced, or contradict the preceding log.
     let wrong = |change: &dyn Fn(&mut Vec<Record>)| {
         let mut opening = opening.clone();
         change(&mut opening);
@@ -322,7 +327,7 @@ fn what_no_crash_leaves_is_refused() {
     let twice = wrong(&|records| records.push(records[0].clone()));
     refused(&[], &[(1, &first), (2, &twice)], 2, "only allowed at the start of a file");
     refused(&[], &[(1, &second)], 1, "only allowed at the start of a file");
-    // An unfinished install, after which the node wrote something.
+    // An interrupted install is discarded, unless more was written after it.
     let far = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
     let unfounded = log_of(&OWNER, &[vec![far.clone(), vote(1, 1)]]).0;
     assert_eq!(recover(&[], &[(1, &first), (2, &unfounded)]).unwrap().discard, [2]);
@@ -349,7 +354,7 @@ fn a_flipped_bit_in_a_later_file_is_refused_or_undone_but_never_believed() {
     for at in 0..second.len() {
         let mut damaged = second.clone();
         damaged[at] ^= 1 << (at % 8);
-        // The batch after the opening is the last: it may be torn or damaged, and the file cannot show which.
+        // In the last batch, corruption is indistinguishable from a torn write.
         match recover(&[], &[(1, &first), (2, &damaged)]) {
             Ok(found) => assert!(at >= opening.len() && found.log.persistent == before, "byte {at}"),
             Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
@@ -359,7 +364,7 @@ fn a_flipped_bit_in_a_later_file_is_refused_or_undone_but_never_believed() {
             Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
         }
     }
-    // A damaged opening with nothing after it was never finished, unless its snapshot is there.
+    // A corrupt opening batch at the end of the file counts as a torn write, unless its snapshot exists.
     for at in 0..opening.len() {
         let mut damaged = opening.clone();
         damaged[at] ^= 1 << (at % 8);

@@ -1,4 +1,4 @@
-//! The directory of a node: how it is made, locked and synced, and the names of its files.
+//! File system helpers for the data directory: creating, locking, listing and syncing it.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
@@ -10,21 +10,21 @@ use crate::text::number;
 
 const LOCK: &str = "lock";
 
-/// How the names of unfinished files begin; they end with `.tmp`.
+/// The name prefixes of this program's `.tmp` files.
 const TEMPORARY: [&str; 4] = ["snapshot.", "received.", "wal.", "format."];
 
-/// The name of the snapshot that holds everything before the log file of the same number.
+/// Returns the file name of the snapshot that covers everything before `wal.<number>`.
 pub(super) fn snapshot_name(number: u64) -> String {
     format!("snapshot.{number}")
 }
 
-/// The files in a directory that belong to this program.
+/// The log, snapshot and temporary files in a data directory.
 #[derive(Debug, Default)]
 pub(super) struct Files {
-    /// By number, in no order.
+    /// The numbers of the log files, unsorted.
     pub(super) wals: Vec<u64>,
     pub(super) snapshots: Vec<u64>,
-    /// Files that were never finished.
+    /// The `.tmp` files, which were never completed.
     pub(super) temporary: Vec<PathBuf>,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn open_log(path: &Path, create: bool) -> Result<File, DiskError> {
     file.or_cannot("open the log", path)
 }
 
-/// Reads a log file: as many bytes as its length says, and no more, for some files have no end.
+/// Reads a log file up to its reported length. Reading until EOF would never finish on a device such as `/dev/full`.
 pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
     let file = open_log(path, false)?;
     let read = || {
@@ -69,8 +69,8 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
     read().or_cannot("read the log", path)
 }
 
-/// Removes all files that a snapshot of this number covers. What cannot be removed now is removed at the next start: it
-/// only takes space.
+/// Removes all files numbered below `snapshot`. Errors are ignored: a leftover file only wastes space until the next
+/// startup removes it.
 pub(super) fn sweep(dir: &Path, snapshot: u64) {
     let Ok(files) = Files::list_names(dir) else { return };
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
@@ -80,7 +80,7 @@ pub(super) fn sweep(dir: &Path, snapshot: u64) {
     }
 }
 
-/// Gives a file this content, or leaves it as it is: the new one is whole and synced before it gets the name.
+/// Atomically replaces the contents of a file, by writing and syncing a temporary file and then renaming it.
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
@@ -91,7 +91,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     path.parent().map_or(Ok(()), sync)
 }
 
-/// Removes a file, with an error if it cannot.
+/// Removes a file. A missing file is not an error.
 pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(DiskError::io(path, "remove the file", &error)),
@@ -99,8 +99,8 @@ pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
     }
 }
 
-/// Makes the directory if it is missing, and locks it. The kernel releases the lock when the file is closed, however
-/// the process ends.
+/// Creates the directory if needed, and locks it. The kernel releases the lock when the returned file is closed, even
+/// if the process is killed.
 pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
     fs::create_dir_all(dir).or_cannot("create the directory", dir)?;
     let path = dir.join(LOCK);
@@ -121,20 +121,19 @@ pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
     }
 }
 
-/// Some network drives have no locks.
+/// Returns the error for a failed lock call. The likely cause is a network drive that does not support locks.
 fn cannot_lock(dir: &Path, error: &io::Error) -> DiskError {
     let help = "network drives may not support locks; choose a local directory with --data-dir";
     DiskError::new(dir, format!("cannot lock the directory: {error}"), help)
 }
 
-/// Makes the names in the directory durable.
+/// Syncs the directory, which makes the creation, renaming and removal of its files durable.
 pub(super) fn sync(dir: &Path) -> Result<(), DiskError> {
     sync_names(dir).or_cannot("sync the directory", dir)
 }
 
-/// Makes the names of the directory and of its parents durable. Any of them may be new: the process that made it may
-/// have been killed before the sync. If a parent cannot be opened or synced, this program did not make it, so that is
-/// no error.
+/// Syncs all ancestors of `dir`, since an earlier process may have created any of them and been killed before syncing.
+/// Skips an ancestor that does not permit or support a sync, because this program cannot have created it.
 pub(super) fn sync_parents(dir: &Path) -> Result<(), DiskError> {
     let whole = dir.canonicalize().or_cannot("find the directory", dir)?;
     for parent in whole.ancestors().skip(1) {
@@ -153,7 +152,7 @@ fn tolerable(kind: ErrorKind) -> bool {
 }
 
 fn sync_names(dir: &Path) -> io::Result<()> {
-    // On other systems a directory cannot be opened as a file, and need not be.
+    // Other systems cannot open a directory as a file, and do not need this sync.
     if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
 
@@ -161,7 +160,7 @@ fn sync_names(dir: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// ENOLCK, ENOSYS and EOPNOTSUPP on Linux.
+    /// The codes are ENOLCK, ENOSYS and EOPNOTSUPP on Linux.
     #[test]
     fn a_drive_without_locks_is_not_called_broken() {
         for code in [37, 38, 95] {

@@ -1,4 +1,4 @@
-//! The errors of a node's disk.
+//! Storage errors, each with advice for the operator.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -6,15 +6,16 @@ use std::path::{Path, PathBuf};
 
 use super::log_text::{Corruption, wal_name};
 
-/// Why the node cannot use its directory, or cannot use it any longer. This ends the node: it tries nothing again. Only
-/// a snapshot may wait for room. `Display` is one line: the path, the place in it, the problem, the fix.
+/// An error in accessing the data directory. It is fatal and the operation is not retried, unless a snapshot merely ran
+/// out of space. Displays as one line with the path, the problem and the advice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,
-    /// The problem, with the line and the byte if they are known.
+    /// A description of the problem, with the line number and byte offset if known.
     pub what: String,
+    /// Advice on how to fix the problem.
     pub help: String,
-    /// The disk is full, or a limit is reached.
+    /// Whether the disk is full, or a quota or file size limit is reached.
     pub no_room: bool,
 }
 
@@ -26,15 +27,15 @@ impl fmt::Display for DiskError {
 
 impl std::error::Error for DiskError {}
 
-/// The fix when the rest of the cluster is well.
+/// The advice for corrupt data. Assumes that the rest of the cluster is healthy.
 const START_ANEW: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
  Docker: its volume), start with an empty one, and run `client readmit N`";
 
 const RUN_ITS_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
 
-/// Says what could not be done when the system refuses it.
+/// Converts an I/O error into a [`DiskError`] that names the failed action.
 pub(super) trait OrCannot<T> {
-    /// `doing` completes "cannot …".
+    /// Adds `path` and the message "cannot `action`" to the error.
     fn or_cannot(self, doing: &str, path: &Path) -> Result<T, DiskError>;
 }
 
@@ -44,12 +45,12 @@ impl<T> OrCannot<T> for io::Result<T> {
     }
 }
 
-/// Is the disk full, or a limit reached?
+/// Returns whether the disk is full, or a quota or file size limit is reached.
 pub(super) fn has_no_room(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
-/// A file of the log in this directory must not be used.
+/// Returns the error for a corrupt log file in `dir`.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
     let help = if corruption.is_foreign { RUN_ITS_VERSION } else { START_ANEW };
     DiskError::new(&dir.join(wal_name(corruption.file)), corruption.to_string(), help)
@@ -64,7 +65,7 @@ impl DiskError {
         DiskError { path: path.to_owned(), what: what.into(), help: help.into(), no_room: false }
     }
 
-    /// `doing` completes "cannot …".
+    /// Wraps an I/O error in the message "cannot `action`", with advice that depends on the error's kind.
     pub(super) fn io(path: &Path, doing: &str, error: &io::Error) -> DiskError {
         let no_room = has_no_room(error);
         let help = match error.kind() {

@@ -1,4 +1,4 @@
-//! Logs of several files; snapshots made, received and read.
+//! Tests of log rotation, and of writing, receiving and reading snapshots.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,12 +31,12 @@ pub(super) fn readmit(index: u64, term: u64) -> Record {
     Record::Entry(Entry { id: EntryId::new(index, term), command })
 }
 
-/// A node's whole history; its disk may hold only the end of it.
+/// A model of the node's state that is never compacted, to compare with the disk.
 #[derive(Clone, Default)]
 pub(super) struct History(pub(super) Persistent);
 
 impl History {
-    /// Writes a batch, here and on the disk.
+    /// Appends a batch to both the WAL and the model.
     pub(super) fn append(&mut self, wal: &mut Wal, records: &[Record]) {
         wal.append(records).unwrap();
         self.note(records);
@@ -52,7 +52,7 @@ impl History {
         sum_through(&self.0, None, self.0.entry(index).unwrap().id)
     }
 
-    /// As [`Raft::opening`](crate::raft::Raft::opening).
+    /// Builds an opening batch, like [`Raft::opening`](crate::raft::Raft::opening).
     pub(super) fn opening(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;
         let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.sum(index) };
@@ -62,7 +62,7 @@ impl History {
         records
     }
 
-    /// Seals the log with a snapshot through this entry.
+    /// Rotates the log, with the entry at `index` as the new base.
     pub(super) fn seal(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
         wal.seal(&self.opening(index), self.store(index))
     }
@@ -75,7 +75,7 @@ impl History {
         store
     }
 
-    /// The text of a snapshot as another node would send it.
+    /// Returns the snapshot up to `index`, as a leader would send it.
     pub(super) fn snapshot(&self, index: u64) -> (SnapshotMeta, String) {
         let mut text = Vec::new();
         let id = self.0.entry(index).unwrap().id;
@@ -83,7 +83,7 @@ impl History {
         (meta, String::from_utf8(text).unwrap())
     }
 
-    /// The opened directory is this node's, and its log begins at `base`.
+    /// Asserts that the recovered state equals the model, compacted up to `base`.
     pub(super) fn expect(&self, opened: &Opened, base: u64) {
         self.expect_parts(&opened.persistent, &opened.store, base);
         let meta = opened.snapshot.as_ref().map(|file| file.meta());
@@ -101,7 +101,7 @@ impl History {
 }
 
 impl Published {
-    /// The snapshot that is in its place.
+    /// Returns the published snapshot. Panics if it was outdated.
     pub(super) fn unwrap(self) -> Arc<SnapshotFile> {
         match self {
             Published::InPlace(file) => file,
@@ -110,14 +110,14 @@ impl Published {
     }
 }
 
-/// A record that names cluster and disks.
+/// Returns a record with a cluster id and two registered disks.
 pub(super) fn identity() -> Record {
     let disk = |id, since| Disk { id: DiskId(id), since };
     let disks = [(NodeId(1), disk(6, EntryId::ZERO)), (NodeId(2), disk(7, EntryId::new(2, 1)))].into();
     Record::Identity(crate::types::Identity { cluster: Some(crate::types::ClusterId(6)), disks })
 }
 
-/// A directory with 7 entries in `wal.1`.
+/// Opens `dir` and writes a log with 7 entries to `wal.1`.
 pub(super) fn begin(dir: &TempDir) -> (Wal, History) {
     let (mut wal, mut history) = (dir.open().unwrap().wal, History::default());
     history.append(&mut wal, &[vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")]);
@@ -128,13 +128,13 @@ pub(super) fn begin(dir: &TempDir) -> (Wal, History) {
     (wal, history)
 }
 
-/// All but the files that every directory has.
+/// Returns the file names in `dir`, except for those that every data directory has.
 pub(super) fn names(dir: &Path) -> BTreeSet<String> {
     let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     names.filter(|name| !["lock", "format", "committed"].contains(&&**name)).collect()
 }
 
-/// Waits for the sweeper, which is a separate thread.
+/// Waits until `dir` has exactly the expected files. Obsolete files are deleted in the background.
 pub(super) fn until_names(dir: &Path, expected: &[&str]) {
     let expected = expected.iter().copied().map(str::to_owned).collect();
     let start = Instant::now();
@@ -197,13 +197,13 @@ fn a_log_is_sealed_and_its_snapshot_published() {
     assert_eq!(opened.store.identity().disks.len(), 1);
 }
 
-/// A node that was started from an old copy may lose entries that it knew to be committed. The checksum through its
-/// next base is that of the log without them.
+/// A node restored from an old backup may lose entries that it knew to be committed. The checksum in its next base
+/// record must not include them.
 #[test]
 fn an_entry_before_a_base_can_be_replaced() {
     let dir = TempDir::new();
     let (mut wal, mut history) = begin(&dir);
-    // Neither snapshot is made: the node was killed before.
+    // Drop both snapshot jobs, as if the node were killed before running them.
     drop(history.seal(&mut wal, 5).unwrap());
     history.append(&mut wal, &[vote(4, 1), Record::Truncate { from: 5 }, entry(5, 4, "other"), entry(6, 4, "more")]);
     drop(history.seal(&mut wal, 6).unwrap());
@@ -224,10 +224,10 @@ fn an_older_snapshot_is_given_back_when_a_newer_one_was_installed_meanwhile() {
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(8));
     wal.install(&history.opening(8), stored).unwrap();
     until_names(&dir.0, &["wal.3", "snapshot.3"]);
-    // The job's files have no names any more, and it does not need them.
+    // The sealed log files are already deleted, but the snapshot job does not need them.
     let made = sealed.make().unwrap();
     assert_eq!(made.meta().last.index, 3);
-    // The caller deletes it, in a thread for which nobody waits.
+    // The caller gets the outdated snapshot back, so that it can delete it on a background thread.
     let Published::Outdated(unwanted) = wal.publish(made).unwrap() else { panic!("a newer one is there") };
     assert_eq!(names(&dir.0), names_of(&["wal.3", "snapshot.3", "snapshot.2.tmp"]));
     drop(unwanted);
@@ -243,7 +243,7 @@ fn a_snapshot_that_nobody_installs_leaves_nothing_behind() {
     let (_wal, history) = begin(&dir);
     let mut receiver = Receiver::new(&dir.0);
     let first = receive(&mut receiver, history.snapshot(4));
-    // The first snapshot is whole but not installed when the next begins; then the first comes once more.
+    // A second transfer starts before the first snapshot is installed, and is aborted by a third.
     let (meta, text) = history.snapshot(5);
     receiver.store(&pieces(meta, &text, 50)[0]).unwrap();
     let (meta, text) = history.snapshot(4);
@@ -312,7 +312,7 @@ fn a_snapshot_is_read_in_pieces_of_any_length() {
 
 #[test]
 fn a_failure_anywhere_closes_the_log_for_ever() {
-    // The name of the next file is already in use.
+    // A directory occupies the name of the next log file.
     let dir = TempDir::new();
     let (mut wal, history) = begin(&dir);
     fs::create_dir(dir.0.join("wal.2")).unwrap();
@@ -327,7 +327,7 @@ fn a_failure_anywhere_closes_the_log_for_ever() {
         assert!(error.to_string().contains("the log is closed"), "{error}");
     }
 
-    // Something that cannot be replaced has the snapshot's name.
+    // A directory occupies the name of the snapshot, so the rename fails.
     for installs in [false, true] {
         let dir = TempDir::new();
         let (mut wal, history) = begin(&dir);
@@ -344,7 +344,7 @@ fn a_failure_anywhere_closes_the_log_for_ever() {
         assert!(names(&dir.0).contains("wal.1"), "nothing goes before the snapshot is in its place");
     }
 
-    // A snapshot gets its final name after the file that follows it.
+    // The snapshot must not be renamed before its log file exists.
     let dir = TempDir::new();
     let (mut wal, history) = begin(&dir);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
@@ -363,7 +363,7 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
         for last in (1..=20 * size as u64).map(|batch| batch * 4) {
             let batch: Vec<Record> = (last - 3..=last).map(|at| entry(at, 1, &text)).collect();
             history.append(&mut wal, &batch);
-            // Its snapshot is never made.
+            // The snapshot job is dropped, so all log files are kept.
             wal.seal(&history.opening(last - 2), Store::new()).unwrap();
         }
         drop(wal);

@@ -1,16 +1,16 @@
-//! The format of a directory, and how an older one becomes today's.
+//! Detects the format version of a data directory, and upgrades older formats.
 //!
-//! The file `format` holds the format's number, so that no version has to guess. A directory without that file is of
-//! format 1 or 2: both are older than the file. A node of format 1 does not know it, and may work beside it.
+//! The file `format` holds the version number. A directory without it has format 1 or 2, which both predate the file. A
+//! node that writes format 1 ignores the file, so old data may also appear next to it.
 //!
-//! | format | a record for the disks of the nodes | the snapshot's first line |
+//! | format | log record for the nodes' disks | first line of a snapshot |
 //! |---|---|---|
-//! | 1 | for each other node `peer node_2 disk=… [since=12@4]` | `snapshot 1 … readmitted=1 …` |
-//! | 2 | one for all, `identity [cluster=…] node_1 disk=… since=0@0 …` | `snapshot 2 … clusters=1 disks=3 …` |
+//! | 1 | one per peer, `peer node_2 disk=… [since=12@4]` | `snapshot 1 … readmitted=1 …` |
+//! | 2 | one in total, `identity [cluster=…] node_1 disk=… since=0@0 …` | `snapshot 2 … clusters=1 disks=3 …` |
 //!
-//! Only this file knows format 1. It brings the snapshot and each log file to today's format, reads the result, and
-//! only then replaces them. Each file is replaced as a whole, and does not need the others to be of its format. So a
-//! refusal changes nothing, and a kill at any moment leaves a directory from which the next start goes on.
+//! Only this module understands format 1. It converts the snapshot and the log files in memory and validates the result
+//! before it replaces any file, so a rejected directory is left unchanged. Each file is replaced atomically, and files
+//! of both formats can coexist, so the next startup can resume an interrupted upgrade.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -26,17 +26,17 @@ use crate::text::checksum::crc32;
 use crate::text::{TextError, Tokens, shorten};
 use crate::types::{Disk, EntryId, Identity, NodeId, Record};
 
-/// The format that this program writes.
+/// The format version that this program writes.
 pub const FORMAT: u64 = 2;
 const NAME: &str = "format";
 
 const OLD_SNAPSHOT: &str = "snapshot 1 ";
 const OLD_RECORD: &str = "peer ";
 
-/// Does the directory say that it has today's format?
+/// Returns whether the `format` file exists and contains the current version.
 ///
 /// # Errors
-/// It has a newer one.
+/// Fails if the file contains a newer version, or is unreadable or malformed.
 pub(super) fn is_marked(dir: &Path) -> Result<bool, DiskError> {
     let path = dir.join(NAME);
     let text = match fs::read_to_string(&path) {
@@ -62,12 +62,11 @@ pub(super) fn mark(dir: &Path) -> Result<(), DiskError> {
     directory::replace(&dir.join(NAME), format!("{FORMAT}\n").as_bytes())
 }
 
-/// Brings what an older version wrote to today's format. Returns whether there was any.
+/// Converts all files of an older format to the current one. Returns whether any file was converted.
 ///
 /// # Errors
-/// `check` refuses the owner of a log file. Or the snapshot or the log is damaged, or a file cannot be read: then
-/// nothing has changed. Or a file cannot be written: then some may be replaced already, and the next start goes on from
-/// there.
+/// Fails without changing anything if `check_owner` rejects a log file's owner, or if a file is corrupt or unreadable.
+/// If a write fails, some files may already be replaced, and the next startup converts the rest.
 pub(super) fn upgrade(
     dir: &Path,
     files: &Files,
@@ -100,8 +99,8 @@ pub(super) fn upgrade(
     Ok(!changed.is_empty())
 }
 
-/// The log with a record of today for each old one; `None` if there is none. `met` holds the disks that the files
-/// before this one name. Damaged lines stay as they are: the reader judges them.
+/// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. `identity`
+/// holds the disks registered by earlier files. Corrupt lines are copied unchanged, for recovery to detect.
 fn todays_log(bytes: &[u8], mut met: Identity) -> Option<Vec<u8>> {
     let mut log = Vec::new();
     let (mut copied, mut at) = (0, 0);
@@ -119,9 +118,9 @@ fn todays_log(bytes: &[u8], mut met: Identity) -> Option<Vec<u8>> {
     (copied > 0).then(|| [&log, &bytes[copied..]].concat())
 }
 
-/// The place of an old record, and its node and disk, if the checksum is right.
+/// Parses a `peer` line of format 1. Returns `None` for any other line, or if the checksum is wrong.
 fn read_old(line: &[u8]) -> Option<(RecordPlace, NodeId, Disk)> {
-    // Most lines are entries, and their checksum takes time.
+    // Check the prefix first, to avoid computing the checksum of every entry.
     if !line.splitn(3, |byte| *byte == b' ').nth(2)?.starts_with(OLD_RECORD.as_bytes()) {
         return None;
     }
@@ -130,7 +129,7 @@ fn read_old(line: &[u8]) -> Option<(RecordPlace, NodeId, Disk)> {
     Some((place, node, disk))
 }
 
-/// `node_3 disk=9f3a01c2d4e5f607 since=12@4`
+/// Parses the fields of a `peer` record, such as `node_3 disk=9f3a01c2d4e5f607 since=12@4`.
 fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
     let tokens = &mut Tokens::new(text);
     let node = tokens.value("the peer")?;
@@ -140,16 +139,16 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
     Ok((node, Disk { id, since }))
 }
 
-/// The text of a snapshot in today's words; `None` if it has them already. The error says what is wrong with it.
+/// Converts a snapshot to the current format. Returns `None` if it does not have format 1.
 fn todays_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
     match str::from_utf8(text) {
         Ok(text) if text.starts_with(OLD_SNAPSHOT) => translate(text).map(Some).ok_or("checksum mismatch"),
-        // The reader judges it.
+        // The snapshot parser validates everything else.
         _ => Ok(None),
     }
 }
 
-/// The same snapshot in today's words, if its last line is right.
+/// Rewrites a snapshot of format 1 in format 2. Returns `None` if its header or its checksum line is invalid.
 fn translate(text: &str) -> Option<Vec<u8>> {
     let (before, _) = text.strip_suffix('\n')?.rsplit_once('\n')?;
     let (before, end) = text.split_at(before.len() + 1);

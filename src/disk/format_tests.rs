@@ -1,4 +1,4 @@
-//! Directories of format 1, in every state that a kill may leave while they are rewritten.
+//! Tests of the upgrade from format 1, including every state that an interrupted upgrade can leave.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,9 +31,12 @@ fn opened(dir: &TempDir, node: u64) -> Opened {
     open(&dir.0, NodeId(node), 3).unwrap_or_else(|error| panic!("node {node}: {error}"))
 }
 
-/// Directories that version 98df1f8 wrote. `tried`: version 4624594 has upgraded it, and then refused it. `sealed`: the
-/// end of `wal.1` is in no snapshot yet. `marked`: version 4624594 had made the directory. `other-snapshots`: the
-/// snapshot of each node ends at another entry.
+/// Data directories written by version 98df1f8. The special cases are:
+///
+/// - `tried`: version 4624594 upgraded the directory, and then rejected it.
+/// - `sealed`: no snapshot covers the end of `wal.1` yet.
+/// - `marked`: version 4624594 created the directory.
+/// - `other-snapshots`: each node's snapshot ends at a different entry.
 const FOLDERS: [&str; 9] =
     ["plain", "snapshots", "lost-disk", "letters", "letters-snapshots", "tried", "sealed", "marked", "other-snapshots"];
 
@@ -70,7 +73,7 @@ fn a_kill_at_any_moment_of_the_upgrade_loses_nothing() {
     }
 }
 
-/// A refusal changes nothing, so the version that wrote the directory can still open it.
+/// Asserts that opening fails and changes nothing, so that the old version can still use the directory.
 fn is_refused_and_stays(files: &Contents, node: u64, expected: &str) {
     let dir = made_of(files);
     let error = open(&dir.0, NodeId(node), 3).unwrap_err().to_string();
@@ -87,7 +90,7 @@ fn an_old_directory_that_is_refused_stays_as_it_is() {
         files[0].1[at] ^= 1;
         is_refused_and_stays(&files, 1, "snapshot.4: invalid snapshot");
     }
-    // The snapshot is right, and of format 1. The log after it has lost its first record.
+    // The snapshot is a valid one of format 1, but the header of the log file is corrupt.
     let mut files = old;
     files[1].1[3] ^= 1;
     is_refused_and_stays(&files, 1, "wal.4: line 1, byte 0: ");

@@ -1,6 +1,6 @@
-//! The write-ahead log as text: how a batch is written, and how any bytes are read back.
+//! The text format of the write-ahead log: encodes batches, and parses files that may be torn or corrupt.
 //!
-//! One record a line, `CRC BATCH.POS/COUNT RECORD`:
+//! Each line holds one record, as `CRC BATCH.POS/COUNT RECORD`:
 //!
 //! ```text
 //! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
@@ -8,18 +8,19 @@
 //! 91ac03de 2.2/2 entry 1@1 no-op
 //! ```
 //!
-//! CRC is the CRC-32 of the rest of the line, without the line's end. Batches count from 1 without a gap, also across
-//! restarts. The first batch holds only the record that names the node. Batch k + 1 is written only after batch k is
-//! synced, and this is how the reader judges a bad record. If a valid record of a later batch follows, the bad one had
-//! been synced, and the disk has lost it. If not, it belongs to the last write, which was never finished, so no message
-//! has depended on it.
+//! CRC is the CRC-32 of the rest of the line, excluding the newline. Batches are numbered consecutively from 1, even
+//! across restarts. The first batch is the *header*, a single record that identifies the node.
 //!
-//! A batch is valid as a whole or not at all. So the remaining batches have no gap, a missing line is always detected,
-//! and a truncation comes back together with the entries that replace the old ones.
+//! Batch k + 1 is written only after batch k is synced, which lets the reader classify an invalid record. If a valid
+//! record of a later batch follows, the invalid one had been synced, so the file is corrupt. Otherwise it is part of a
+//! *torn write*: the last batch was never completed, so no message depends on it.
 //!
-//! Every log file is such a text, with batches that count from 1. Each later file opens with two batches, which are
-//! written together and synced once: the record that names the node, and a base with all the state that follows it
-//! ([`Raft::opening`](crate::raft::Raft::opening)).
+//! Batches are atomic: recovery uses all records of a batch or none. The recovered log therefore has no gaps, a missing
+//! line is always detected, and a truncation is recovered together with the entries that replace the truncated ones.
+//!
+//! Batch numbers restart at 1 in every file. In each file after the first, the header is followed by the *opening*
+//! batch, which holds a base record and all state after it ([`Raft::opening`](crate::raft::Raft::opening)). Both
+//! batches share one write and one sync.
 //!
 //! ```text
 //! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
@@ -36,14 +37,14 @@ use crate::text::{find, hex, number, push_hex, push_number};
 use crate::types::sum::chain_entry;
 use crate::types::{EntryId, MAX_NUMBER, Persistent, Record, SnapshotMeta};
 
-/// The first file of a log. The numbers go up from there.
+/// The number of the first log file.
 pub const FIRST_FILE: u64 = 1;
-/// The batch of the record that names the node.
+/// The batch number of the header, which identifies the node.
 pub const FIRST_BATCH: u64 = 1;
-/// The batch with the base and all the state after it, in every file but the first.
+/// The batch number of the base record and the state after it, in every file but the first.
 pub const OPENING_BATCH: u64 = 2;
-/// The longest record that names a node, in bytes. A crash on a new disk leaves no longer file than that. So a longer
-/// one that does not begin with such a record is damaged.
+/// An upper bound on the length of the header. A crash while initializing a new disk cannot leave a longer file, so a
+/// longer file without a valid header is corrupt.
 pub const MAX_OWNER_BYTES: usize = 128;
 
 pub fn wal_name(number: u64) -> String {
@@ -64,45 +65,48 @@ impl fmt::Display for RecordPlace {
     }
 }
 
-/// Where a part of the log ends: its last entry, and the running checksum through it.
+/// The end of a log prefix: its last entry, and the running checksum up to that entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
     pub last: EntryId,
     pub sum: u32,
 }
 
-/// The content of one log file and of those before it.
+/// The result of scanning a log file, including the state from earlier files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scanned {
-    /// The owner of the log; none if nothing was ever synced: the first file of a new disk.
+    /// The owner in the header. `None` if no header was ever synced, as on a new disk.
     pub owner: Option<Owner>,
     pub persistent: Persistent,
-    /// The last whole batch, 0 if there is none. The next batch has the next number.
+    /// The number of the last complete batch, or 0 if there is none.
     pub last_batch: u64,
-    /// Where that batch begins, in bytes; 0 for the opening, which is written together with the header.
+    /// The byte offset of that batch. For the opening batch this is 0, because it is written together with the header.
     pub last_batch_at: usize,
-    /// How many bytes are valid; the rest must be cut off.
+    /// The length of the valid prefix in bytes. The rest of the file must be truncated.
     pub valid_len: usize,
-    /// The problem in the rest, if there is a rest.
+    /// The error at `valid_len`, if the file ends in a torn write.
     pub torn: Option<Corruption>,
-    /// The base in the file's opening, and the length of the opening in bytes: `None` and 0 in the first file.
+    /// The base in the opening batch. `None` for the first file, or if a later truncation removed that entry.
     pub base: Option<LogEnd>,
+    /// The size of the header and the opening batch in bytes; 0 for the first file.
     pub opening: usize,
-    /// The log before the file does not have that base: its snapshot was never put in place. The file is not valid, and
-    /// nothing follows its opening.
+    /// Whether the base is missing from the preceding log, because its snapshot was never installed. Such a file has
+    /// nothing after its opening batch, and must be discarded.
     pub unfounded: bool,
 }
 
-/// A log that must not be used.
+/// The location and description of invalid data in a log file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Corruption {
+    /// The `N` in `wal.N`.
     pub file: u64,
-    /// Starts at 1, as in an editor.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Starts at 0: where that line begins.
+    /// The byte offset of the start of that line.
     pub offset: usize,
+    /// A description of the error.
     pub what: String,
-    /// Another version of the program wrote that line: nothing is lost.
+    /// Whether the line is intact but was written by another version of the program, so that no data is lost.
     pub is_foreign: bool,
 }
 
@@ -112,11 +116,12 @@ impl fmt::Display for Corruption {
     }
 }
 
-/// Adds the first batch, which names the node.
+/// Appends the header line to `out`.
 pub fn encode_header(owner: &Owner, out: &mut String) {
     push_line(out, RecordPlace { batch: FIRST_BATCH, pos: 1, count: 1 }, |out| push_owner(out, owner));
 }
 
+/// Appends `records` to `out` as batch number `batch`.
 pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
     assert!(FIRST_BATCH < batch && batch <= MAX_NUMBER, "batch {batch}");
     let count = records.len() as u64;
@@ -125,10 +130,10 @@ pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
     }
 }
 
-/// Adds a line. The checksum covers what follows it, so it is filled in last.
+/// Appends one line to `out`. The checksum covers the rest of the line, so it is filled in last.
 pub(super) fn push_line(out: &mut String, place: RecordPlace, push_body: impl FnOnce(&mut String)) {
     let start = out.len();
-    // Every entry passes here on every node, so this needs no formatter.
+    // This runs for every entry on every node, so it avoids the overhead of `fmt`.
     for (before, number) in [("00000000 ", place.batch), (".", place.pos), ("/", place.count)] {
         out.push_str(before);
         push_number(out, number);
@@ -143,8 +148,8 @@ pub(super) fn push_line(out: &mut String, place: RecordPlace, push_body: impl Fn
     out.push('\n');
 }
 
-/// The length of a file may be set ahead: the log ends where only NULs follow. No record ends with a NUL. NULs with
-/// text after them are judged like any other bad line.
+/// Strips the trailing NULs of a file that was extended in advance. This is safe because no record ends with a NUL.
+/// NULs that are followed by text are kept, and make their line invalid.
 pub(super) fn without_nuls_at_end(mut bytes: &[u8]) -> &[u8] {
     while let Some(before) = bytes.strip_suffix(&[0; 4096]) {
         bytes = before;
@@ -153,8 +158,10 @@ pub(super) fn without_nuls_at_end(mut bytes: &[u8]) -> &[u8] {
     &bytes[..end]
 }
 
-/// Reads one log file, whatever its bytes are. The time is linear in their number. `before` is the content of the files
-/// before it; if a `snapshot` replaces them, `before` is empty. `known` is the base of the last file before it.
+/// Parses one log file in linear time, and applies its records to `prior_state`. `bytes` may be arbitrary data.
+///
+/// `prior_state` is the state from the earlier files, and is empty if `snapshot` replaces them. `previous_base` is the
+/// base of the previous file.
 pub(super) fn scan_file(
     file: u64,
     bytes: &[u8],
@@ -176,30 +183,31 @@ pub(super) fn scan_file(
     Ok(scan.done)
 }
 
-/// What is wrong with a line.
+/// The reason why a line is invalid.
 enum LineFault {
-    /// It may be the rest of an unfinished write.
+    /// The line is incomplete or fails its checksum, possibly because of a torn write.
     Bad(String),
-    /// Its checksum is correct, so it was written like this, but in another place.
+    /// The checksum is valid, but the record cannot appear at this position.
     Impossible(String),
-    /// The same, but by another version of the program.
+    /// The checksum is valid, but the record is unknown, so another version of the program wrote it.
     Foreign(String),
 }
 
-/// A batch whose records have not all been read.
+/// A batch of which only some records have been read.
 struct OpenBatch {
     count: u64,
     records: Vec<Record>,
 }
 
+/// The parser state for one log file.
 struct Scan<'a> {
     file: u64,
-    /// The snapshot that replaces the files before it.
+    /// The snapshot that replaces the earlier files, if any.
     snapshot: Option<SnapshotMeta>,
-    /// The base of the file before it.
+    /// The base of the previous file, from which the checksum computation can resume.
     known: Option<LogEnd>,
     bytes: &'a [u8],
-    /// Where the present line begins, and its number.
+    /// The byte offset and the number of the current line.
     offset: usize,
     line: usize,
     batch: Option<OpenBatch>,
@@ -207,6 +215,7 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
+    /// Parses the current line and advances to the next one.
     fn step(&mut self) -> Result<(), LineFault> {
         let rest = &self.bytes[self.offset..];
         let Some(length) = find(rest, b'\n') else {
@@ -232,13 +241,13 @@ impl Scan<'_> {
         if place == (RecordPlace { batch, pos, count }) {
             return Ok(());
         }
-        // An unfinished write leaves a damaged line or none. Only a person moves whole lines.
+        // A torn write can damage or drop the last lines, but only manual editing moves intact ones.
         let what =
             format!("expected record {pos} of batch {batch}, found {place}: a line is missing, duplicated or moved");
         Err(LineFault::Impossible(what))
     }
 
-    /// Takes a record that ends at `end` and is in its place. If it is the last one, takes the whole batch.
+    /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
     fn take(&mut self, place: RecordPlace, line: WalLine, end: usize) -> Result<(), LineFault> {
         let impossible = |why: String| LineFault::Impossible(format!("record conflicts with earlier records: {why}"));
         let record = match line {
@@ -264,8 +273,8 @@ impl Scan<'_> {
             _ if opens => {
                 return Err(impossible("every file after the first must start with a base record".to_owned()));
             }
-            // The base is no longer in the log. (It was committed, so this needs nodes that were started from old
-            // copies.)
+            // Forget the base if it is truncated. It was committed, so this happens only if nodes were restored from
+            // old backups.
             Record::Truncate { from } => _ = self.done.base.take_if(|base| *from <= base.last.index),
             _ => {}
         }
@@ -289,7 +298,7 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Does the log before this file have its base?
+    /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
     fn is_founded(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
         let before = &self.done.persistent;
         let (name, found) = match self.snapshot {
@@ -304,7 +313,7 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    /// The batch is whole.
+    /// Marks the file as valid up to byte `end`, where `batch` ends.
     fn finish(&mut self, batch: u64, end: usize) {
         self.done.last_batch = batch;
         self.done.last_batch_at = self.done.valid_len;
@@ -314,7 +323,7 @@ impl Scan<'_> {
         self.done.valid_len = end;
     }
 
-    /// The present line is wrong: is it an unfinished write or corruption?
+    /// Classifies an invalid line. Returns `Ok` for a torn write, and `Err` for corruption.
     fn judge(self, fault: LineFault) -> Result<Scanned, Corruption> {
         let is_foreign = matches!(fault, LineFault::Foreign(_));
         let here = |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
@@ -322,7 +331,7 @@ impl Scan<'_> {
             LineFault::Impossible(what) | LineFault::Foreign(what) => return Err(here(what)),
             LineFault::Bad(what) => what,
         };
-        // The first two batches of a later file are one write.
+        // In every file but the first, the header and the opening batch share one write.
         let first_write = if self.file > FIRST_FILE { OPENING_BATCH } else { FIRST_BATCH };
         let unfinished = (self.done.last_batch + 1).max(first_write);
         if let Some((at, place)) = find_later(&self.bytes[self.offset..], unfinished + 1) {
@@ -339,8 +348,8 @@ impl Scan<'_> {
     }
 }
 
-/// The running checksum of a log through one of its entries, or its base. If that of an earlier entry is known, it goes
-/// on from there.
+/// Returns the running checksum of `log` up to `id`, which must be one of its entries or its base. Resumes from
+/// `checkpoint` if that lies between the base and `id`.
 pub(super) fn sum_through(log: &Persistent, known: Option<LogEnd>, id: EntryId) -> u32 {
     let base = LogEnd { last: log.base, sum: log.base_sum };
     let from = known.filter(|known| (log.base.index..=id.index).contains(&known.last.index)).unwrap_or(base);
@@ -348,12 +357,12 @@ pub(super) fn sum_through(log: &Persistent, known: Option<LogEnd>, id: EntryId) 
     log.entries[from_at..through].iter().fold(from.sum, chain_entry)
 }
 
-/// The record in a line, without its end, if the checksum is right.
+/// Verifies the checksum of a line (without its newline), and returns the record's text.
 pub(super) fn record_text(line: &[u8]) -> Result<&str, &'static str> {
     check_line(line).map(|(_, text)| text)
 }
 
-/// The owner that a log file names in its first record.
+/// Returns the owner in the header of a log file, or `None` if the header is invalid.
 pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
     let line = &bytes[..find(bytes, b'\n')?];
     match read_line(record_text(line).ok()?) {
@@ -362,25 +371,25 @@ pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
     }
 }
 
-/// Splits a line, without its end, and checks its sum. The error says what is wrong.
+/// Verifies the checksum of a line (without its newline), and splits it into the position and the record's text.
 pub(super) fn check_line(line: &[u8]) -> Result<(RecordPlace, &str), &'static str> {
     let Some((sum, summed)) = split_sum(line) else { return Err("the line does not start with a checksum") };
     if crc32(0, summed) != sum {
         return Err("the checksum does not match");
     }
-    // The sum is correct, so the rest was written like this. It is checked all the same.
+    // With a valid checksum, the following checks are only defensive.
     let Ok(text) = str::from_utf8(summed) else { return Err("the line is not UTF-8") };
     split_place(text).ok_or("the line has no batch number")
 }
 
-/// `CRC rest`
+/// Splits `CRC rest` into the checksum and the rest.
 fn split_sum(line: &[u8]) -> Option<(u32, &[u8])> {
     let (digits, rest) = line.split_at_checked(8)?;
     let sum = hex(str::from_utf8(digits).ok()?, 8)?;
     Some((u32::try_from(sum).ok()?, rest.strip_prefix(b" ")?))
 }
 
-/// `BATCH.POS/COUNT rest`
+/// Splits `BATCH.POS/COUNT rest` into the position and the rest.
 fn split_place(text: &str) -> Option<(RecordPlace, &str)> {
     let (batch, text) = split_number(text, '.')?;
     let (pos, text) = split_number(text, '/')?;
@@ -388,24 +397,26 @@ fn split_place(text: &str) -> Option<(RecordPlace, &str)> {
     Some((RecordPlace { batch, pos, count }, text))
 }
 
-/// A number and the character after it. Looks at a few bytes only, however long the text is.
+/// Parses a number followed by `delimiter`, and returns it with the rest. Examines a bounded number of bytes.
 fn split_number(text: &str, end: char) -> Option<(u64, &str)> {
     let digits = text.bytes().take(17).take_while(u8::is_ascii_digit).count();
     let (digits, rest) = text.split_at(digits);
     Some((number(digits)?, rest.strip_prefix(end)?))
 }
 
-/// Looks for a valid record of batch `least` or later, and for its beginning.
+/// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
 ///
-/// It may begin anywhere, because a damaged line end joins two lines. It must end at the end of a line. So no text of
-/// an entry can look like one, whatever a client wrote in it. From inside a text to the end of its line the number of
-/// unescaped quotation marks is odd, and in a record it is even. This is also why it takes linear time: it reads a
-/// record only to the end of its texts, and computes the sum only if that is the end of the line.
+/// The record may start in the middle of a line, because a corrupt newline joins two lines, but it must end at a
+/// newline. A client's string can therefore never be mistaken for a record: from inside a string to the end of the
+/// line, the number of unescaped quotes is odd, while in a record it is even.
+///
+/// The search takes linear time, because each candidate is parsed only to the end of its strings, and is checksummed
+/// only if the line ends there.
 fn find_later(region: &[u8], least: u64) -> Option<(usize, RecordPlace)> {
     let mut start = 0;
     for segment in region.split_inclusive(|byte| *byte == b'\n') {
         if let Some(line) = segment.strip_suffix(b"\n") {
-            // A record lies within the valid UTF-8 at the end of the line.
+            // A record can only be in the line's longest suffix of valid UTF-8.
             let text = line.utf8_chunks().last().filter(|chunk| chunk.invalid().is_empty());
             let text = text.map_or("", |chunk| chunk.valid());
             if let Some((at, place)) = find_in_line(text, least) {

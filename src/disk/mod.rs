@@ -1,66 +1,63 @@
-//! What a node keeps: one directory with a log, a snapshot that replaces the log's beginning, and a lock.
+//! Durable storage: a node's data directory, with its write-ahead log and its snapshot.
 //!
-//! - `wal.1`, `wal.2` …: the log as text, one record a line ([`log_text`] has the format, and what a crash may leave).
-//!   Batches go to the file with the highest number.
-//! - `snapshot.N`: the state machine as text ([`crate::store::snapshot`] has the format): everything before `wal.N`
-//!   begins. The node's log is the snapshot with the highest number, if there is one, then `wal.N`,
-//!   `wal.N+1` … Files with lower numbers are ignored and deleted; a start logs which ones.
-//! - `snapshot.N.tmp`, `received.K.tmp` and other names with `.tmp`: unfinished files; the next start removes them and
-//!   logs that.
-//! - `format`: the number of the directory's format. `format.rs` brings an older one to today's.
-//! - `committed`: through which entry the log is committed; a note for the next start (`committed.rs`).
-//! - `lock`: held while the node runs; its content means nothing.
+//! - `wal.1`, `wal.2` …: the log as text, one record per line ([`log_text`] describes the format and torn writes). New
+//!   batches are appended to the file with the highest number.
+//! - `snapshot.N`: the state machine as text ([`crate::store::snapshot`] describes the format). It covers everything
+//!   before `wal.N`. The node's state is the highest-numbered snapshot, if any, followed by `wal.N`, `wal.N+1` … Files
+//!   with lower numbers are obsolete; startup deletes them and logs their names.
+//! - `snapshot.N.tmp`, `received.K.tmp` and other `.tmp` files: incomplete files, also deleted and logged at startup.
+//! - `format`: the directory's format version. `format.rs` upgrades older formats.
+//! - `committed`: the last entry known to be committed, saved for the next startup (`committed.rs`).
+//! - `lock`: locked while the node runs. Its contents are unused.
 //!
-//! Every log file begins with the record that names the node and its disk. Every later file goes on with an opening:
-//! the base (the last entry of its snapshot), term and vote, the disks, and all entries after the base. So a log file
-//! with its snapshot needs no older file.
+//! Every log file starts with a header that identifies the node and its disk. In every file but the first, an *opening*
+//! batch follows. It holds the *base* (the last entry of the file's snapshot), the term and vote, the registered disks,
+//! and all entries after the base. A log file and its snapshot are therefore independent of all older files.
 //!
-//! # How the log gets shorter
+//! # Log compaction
 //!
-//! 1. The loop closes the log file ([`Wal::seal`]): it writes `wal.N+1` with its opening and syncs it, then
-//!    the directory.
-//! 2. Another thread writes a copy of the state machine, which has applied all entries through the new base, as
-//!    `snapshot.N+1.tmp` ([`Sealed::make`]), syncs it and reads it back.
-//! 3. The loop renames it to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).
-//! 4. A thread deletes the files with lower numbers.
+//! 1. The Raft loop rotates the log ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
+//!    and the directory.
+//! 2. Another thread writes a copy of the state machine, as of the new base, to `snapshot.N+1.tmp` ([`Sealed::make`]).
+//!    It syncs the file and reads it back.
+//! 3. The loop renames the file to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).
+//! 4. A background thread deletes the files with lower numbers.
 //!
-//! If the disk has no room for the snapshot, all files stay. The next seal comes when the log has grown as much again,
-//! or after a restart.
+//! If the snapshot does not fit on the disk, all files are kept. The node tries again when the log has grown by the
+//! same amount, or after a restart.
 //!
-//! [`Receiver`] stores a leader's snapshot in `received.K.tmp` and syncs it. Then the loop ([`Wal::install`]) writes
-//! `wal.N+1` with its opening and syncs it and the directory. It renames the snapshot to `snapshot.N+1` and syncs the
-//! directory. At last a thread deletes the files with lower numbers.
+//! A snapshot from the leader is written to `received.K.tmp` and synced by [`Receiver`]. The loop then installs it
+//! ([`Wal::install`]) by performing steps 1 and 3, and step 4 follows.
 //!
-//! # What a crash leaves, and what the next start does
+//! # Crash recovery
 //!
-//! | time of the crash | what is there | what the next start does |
+//! | crash | state on disk | recovery |
 //! |---|---|---|
-//! | in `append` | a last file that ends within the batch | cuts off the batch and logs that |
-//! | in `seal` or `install` | a last file without a whole opening | removes that file and logs that |
-//! | after `seal` | `wal.N+1`, but no `snapshot.N+1` | uses all files: the log before `wal.N+1` has its base |
-//! | in `install`, before the rename | `wal.N+1`, whose base no file before it has | removes `wal.N+1` and logs that |
-//! | after the rename | `snapshot.N+1`, perhaps older files | uses it and `wal.N+1`, deletes the others and logs that |
+//! | in `append` | the last file ends in a partial batch | truncates the batch, and logs it |
+//! | in `rotate` or `install` | the last file has an incomplete opening batch | removes the file, and logs it |
+//! | after `rotate` | `wal.N+1` without `snapshot.N+1` | uses all files, since the earlier ones contain the base |
+//! | in `install`, before the rename | no earlier file has the base of `wal.N+1` | removes `wal.N+1`, and logs it |
+//! | after the rename | `snapshot.N+1`, and possibly older files | deletes the older files, and logs it |
 //!
-//! Anything else is damage: a missing file, a bad record that is not at the end of the last file, a snapshot with a
-//! wrong checksum, a base that differs from its snapshot.
+//! Any other state is corruption: a missing file, an invalid record before the end of the last file, a snapshot with a
+//! wrong checksum, or a base that does not match its snapshot.
 //!
-//! # What is promised
+//! # Guarantees
 //!
-//! - [`Wal::append`] returns once the batch is on the disk: one write, one `fdatasync`. After a failure, here or in any
-//!   other step, nothing may be written and the node must end. (Only a snapshot may find no room: nothing depends on it
-//!   yet.) After a failed sync the kernel may forget the pages that it could not write, and report success the next
-//!   time.
-//! - [`open()`] returns what was synced, and perhaps one more batch that was written whole. It writes and
-//!   syncs that batch again before the node uses it. (A batch that a killed node left in the page cache is
-//!   not on the disk yet; after a failed sync the cache may hold what the disk does not.)
-//! - An unfinished last write is cut off and logged. Any other damage is an error: a node
-//!   that has lost what it promised must not take part.
+//! - [`Wal::append`] returns once the batch is durable, after one write and one `fdatasync`.
+//! - After any failed operation, nothing more may be written and the node must exit: when a sync fails, the kernel may
+//!   drop the unwritten pages and report success the next time. The one exception is a snapshot that does not fit on
+//!   the disk, because nothing depends on it yet.
+//! - [`open()`] recovers all synced batches, and possibly one more that was completely written. It rewrites and syncs
+//!   the last batch before the node uses it, because after a kill or a failed sync it may exist only in the page cache.
+//! - A torn final write is truncated and logged. Any other corruption is an error, because a node that has lost
+//!   acknowledged state must not rejoin the cluster.
 //!
-//! # What this cannot detect
+//! # Limitations
 //!
-//! Damage in the very last batch looks like an unfinished write and is cut off. Nor does this module detect a disk that
-//! lies about a sync, or a log that was replaced by an older copy of itself. In these cases the algorithm notices if
-//! the log lacks the entry in `committed` (`raft/missing_entry.rs`).
+//! Corruption in the last batch looks like a torn write, so the batch is truncated. This module also cannot detect a
+//! disk that falsely reports a sync, or a log that was replaced by an older copy. In these cases, the Raft core notices
+//! the loss if the log lacks the entry saved in `committed` (`raft/missing_entry.rs`).
 
 mod committed;
 #[cfg(test)]

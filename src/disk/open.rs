@@ -1,4 +1,4 @@
-//! The start: reads, checks, mends and syncs a directory.
+//! Opens a data directory: validates it, and recovers from a crash.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -18,30 +18,30 @@ use crate::store::Store;
 use crate::text::random::Random;
 use crate::types::{DiskId, NodeId, Persistent};
 
-/// What [`open`] found.
+/// The state that [`open`] recovered from a data directory.
 #[derive(Debug)]
 pub struct Opened {
     pub wal: Wal,
-    /// Term, vote, disks and the log, which begins where the snapshot ends.
+    /// The term, the vote, the registered disks, and the log entries after the snapshot.
     pub persistent: Persistent,
-    /// The state machine in the snapshot: everything through `persistent.base` is applied.
+    /// The state machine restored from the snapshot, with all entries up to `persistent.base` applied.
     pub store: Store,
     pub snapshot: Option<Arc<SnapshotFile>>,
     pub disk: DiskId,
-    /// What the node knew to be committed before; `None`: nothing is known.
+    /// The last entry known to be committed before the restart, if one was saved.
     pub committed: Option<LogEnd>,
-    /// The directory was empty: the disk is new.
+    /// Whether the directory had no log, so that a new disk id was generated.
     pub new_disk: bool,
-    /// What was mended or removed, in words, for the log. Empty after a clean end.
+    /// Log lines that describe what was repaired or removed. Empty after a clean shutdown.
     pub notes: Vec<String>,
 }
 
-/// Opens the directory of a node, or makes it. What it returns is on the disk.
+/// Opens the data directory of `node` in a cluster of `size` nodes, creating it if needed. The returned state is
+/// durable.
 ///
 /// # Errors
-/// The directory belongs to another node or to a cluster of another size, or another process holds it, or a newer
-/// version wrote it. Or the log or the snapshot is damaged. Or a step of reading, cutting or syncing failed. It changes
-/// nothing in a directory that it refuses.
+/// Fails if the directory belongs to another node or cluster size, is locked by another process, was written by a newer
+/// version, or has a corrupt log or snapshot. A directory that is rejected is left unchanged. Also fails on I/O errors.
 pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let lock = directory::lock(dir)?;
     let files = Files::list(dir)?;
@@ -53,7 +53,8 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
     let mut is_old = !is_marked && upgrade()?;
     let contents = Contents::read(dir, &files).or_else(|wrong| {
-        // A node of format 1 does not know the file `format`, and may have written here since it was made.
+        // A version that writes format 1 ignores the `format` file, and may have used the directory after that file was
+        // created.
         is_old = upgrade()?;
         if is_old { Contents::read(dir, &files) } else { Err(wrong) }
     })?;
@@ -62,7 +63,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
         check_owner(dir, owner, node, size)?;
     }
 
-    // From here on the directory belongs to this node.
+    // The directory is valid and belongs to this node, so it may now be modified.
     let mut notes = Vec::new();
     if !is_marked {
         format::mark(dir)?;
@@ -93,17 +94,18 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     Ok(Opened { wal, persistent: found.log.persistent, store, snapshot, disk: owner.disk, committed, new_disk, notes })
 }
 
+/// The contents of a data directory, before any repair.
 struct Contents {
     store: Store,
     snapshot: Option<Arc<SnapshotFile>>,
     found: Recovered,
+    /// The file number and the length in bytes of each log file.
     lengths: Vec<(u64, u64)>,
 }
 
 impl Contents {
-    /// Reads the log files one by one, after the snapshot with the highest number; the others are garbage. If that
-    /// snapshot cannot be read, the node must not start, even if an older one is whole: the log after the older one may
-    /// be deleted already.
+    /// Reads the newest snapshot, and then the log files that follow it. If that snapshot is unreadable, there is no
+    /// fallback to an older one, whose log files may already be deleted.
     fn read(dir: &Path, files: &Files) -> Result<Contents, DiskError> {
         let (mut store, mut snapshot) = (Store::new(), None);
         if let Some(number) = files.snapshots.iter().copied().max() {
@@ -128,11 +130,11 @@ impl Contents {
     }
 }
 
-/// Cuts off the unfinished end, and writes the last batch over itself.
+/// Truncates a torn write, if any, then rewrites and syncs the last batch. Returns the length of the valid data.
 ///
-/// A process that was killed before the sync, or by its failure, may have left that batch only in the page cache,
-/// marked as written, where a sync does not see it. All batches before it were synced, or it would not have been
-/// written.
+/// If the previous process was killed before the sync, or its sync failed, the batch may exist only in the page cache.
+/// Its pages may even be marked clean, so a sync alone is not enough. Earlier batches are safe, because each batch is
+/// synced before the next one is written.
 fn mend(file: &mut File, path: &Path, found: &Recovered) -> Result<u64, DiskError> {
     let (at, len) = (found.log.last_batch_at as u64, found.log.valid_len as u64);
     let mut last = vec![0; (len - at) as usize];
@@ -144,7 +146,7 @@ fn mend(file: &mut File, path: &Path, found: &Recovered) -> Result<u64, DiskErro
     Ok(len)
 }
 
-/// Makes the first file of a new disk.
+/// Writes the header of a new disk's first log file. Returns the owner and the length of the file.
 fn make(file: &mut File, dir: &Path, path: &Path, owner: Owner, torn: bool) -> Result<(Owner, u64), DiskError> {
     let mut header = String::new();
     log_text::encode_header(&owner, &mut header);
@@ -166,8 +168,9 @@ fn write_and_sync(file: &mut File, path: &Path, at: u64, bytes: &[u8]) -> Result
     file.sync_all().or_cannot("sync the log", path)
 }
 
-/// Removes the files that are no longer valid, or never were, for good: a dropped log file must not come back after
-/// what is written from now on. Returns the lines that say so; for an incomplete log file that is `found.torn`.
+/// Removes obsolete and incomplete files, and syncs the directory so that a discarded log file cannot reappear after
+/// later writes. Returns log lines about the removed files, except for an incomplete log file, which `recovered.torn`
+/// reports.
 fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<String>, DiskError> {
     let newest = found.snapshot.unwrap_or(FIRST_FILE);
     let (replaced, incomplete): (Vec<u64>, Vec<u64>) = found.discard.iter().partition(|number| **number < newest);
@@ -183,7 +186,7 @@ fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<St
     }
 
     let unfinished = files.temporary.iter().map(|path| format!("{}: removed an unfinished file", path.display()));
-    // A crash just after a snapshot leaves the same files as a backup that was copied over newer data.
+    // A crash right after a snapshot is indistinguishable from a backup copied over newer data.
     let replaced = (!replaced.is_empty()).then(|| {
         format!(
             "{}: removed {}, which {} replaces. If the removed files came from a backup, it was not restored; help: \

@@ -1,4 +1,4 @@
-//! The text of one record, without its checksum and place.
+//! Encodes and parses a single log record. `log_text.rs` adds the checksum and the position.
 
 use std::fmt::{self, Write};
 
@@ -9,10 +9,11 @@ use crate::types::{
 };
 use crate::wire::entry::{push_entry, read_entry};
 
-/// The owner of the log: the first record of each of its files.
+/// The node and the disk that a log belongs to. Stored in the header, the first record of every log file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
     pub node: NodeId,
+    /// The cluster size.
     pub size: u64,
     pub disk: DiskId,
 }
@@ -23,13 +24,13 @@ impl fmt::Display for Owner {
     }
 }
 
-/// The meaning of one line of the log.
+/// A parsed line of a log file.
 pub(super) enum WalLine {
     Owner(Owner),
     Record(Record),
 }
 
-/// `node 1 of 3 disk=9f3a01c2d4e5f607`
+/// Appends a header record, such as `node 1 of 3 disk=9f3a01c2d4e5f607`.
 pub(super) fn push_owner(out: &mut String, owner: &Owner) {
     // Writing to a String cannot fail.
     _ = write!(out, "node {} of {} disk={}", owner.node.0, owner.size, owner.disk);
@@ -43,6 +44,7 @@ lines! { Record:
     "base" Base { id, sum } = ["" id "sum=" sum];
 }
 
+/// Appends the text of `record`. Examples:
 /// `vote term=3 for=node_2`, `vote term=3 for=none`, `entry 2@1 append "SET 5"`, `truncate from=5`,
 /// `identity cluster=9f3a01c2d4e5f607 node_1 disk=9f3a01c2d4e5f607 since=0@0 node_3 disk=…`, `base 100@3 sum=1f3c09aa`
 pub(super) fn push_record(out: &mut String, record: &Record) {
@@ -51,8 +53,8 @@ pub(super) fn push_record(out: &mut String, record: &Record) {
     record.push_fields(out);
 }
 
-/// Will [`read_line`] accept it? The codecs of the wire have the same limits, so all input from outside passes. A node
-/// that wrote anything else could never start again.
+/// Returns whether [`read_line`] will accept the encoded record. Writing any other record would leave the node unable
+/// to restart. The wire codecs enforce the same limits, so external input always passes.
 fn is_readable(record: &Record) -> bool {
     let node = |node: &NodeId| (1..=MAX_CLUSTER_SIZE).contains(&node.0);
     let number = |number: u64| (1..=MAX_NUMBER).contains(&number);
@@ -83,8 +85,8 @@ fn is_readable(record: &Record) -> bool {
     }
 }
 
-/// Reads what [`push_owner`] or [`push_record`] wrote, and nothing else. It looks no further than the end of an
-/// entry's text: the search for later records relies on that.
+/// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else. Never scans beyond the end of an
+/// entry's text, which keeps the search for later records in `log_text.rs` linear.
 pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;

@@ -1,39 +1,39 @@
-//! What a node has, from all the files of its directory. Pure: bytes in and data out.
+//! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O.
 
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned};
 use crate::types::SnapshotMeta;
 
-/// The combined content of a node's files.
+/// The state recovered from all log files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// What the last log file says, together with all before it.
+    /// The state after replaying all files, with the details of the last one.
     pub log: Scanned,
-    /// The number of the snapshot with which the log begins; `None`: there is none.
+    /// The number of the snapshot that precedes the log, if any.
     pub snapshot: Option<u64>,
-    /// The number of that last file, which gets the next batch.
+    /// The number of the last valid log file, which new batches are appended to.
     pub active: u64,
-    /// What a crash has left unfinished, in words that begin with the file's name.
+    /// A description of the write that a crash interrupted, if any. Starts with the file name.
     pub torn: Option<String>,
-    /// The numbers of the log files to remove: those that the snapshot covers, and an unfinished one. They must be gone
-    /// for good before anything is written.
+    /// The numbers of the log files that are incomplete or covered by the snapshot. They must be durably removed before
+    /// anything is appended.
     pub discard: Vec<u64>,
 }
 
-/// Reads the log files of a directory one by one, so that only one needs to be in memory.
+/// Replays the log files of a directory one at a time, so that only one needs to be in memory.
 ///
-/// The log is the snapshot with the highest number, if there is one, and all log files from that number on. Only the
-/// last of them may end in an unfinished write. If its opening is unfinished, or belongs to a snapshot that was never
-/// put in place, the whole file was never finished: it is dropped, and the file before it is the last.
+/// The log consists of the newest snapshot, if any, and all log files from its number on. Only the last file may end in
+/// a torn write. If that file's opening batch is incomplete, or refers to a snapshot that was never installed, the file
+/// is discarded and the previous one becomes the active file.
 pub(super) struct Recovery {
     snapshot: Option<(u64, SnapshotMeta)>,
     first: u64,
     last: u64,
-    /// What the files so far say.
+    /// The state recovered from the files read so far.
     pub(super) found: Recovered,
 }
 
 impl Recovery {
-    /// Starts with the snapshot of the highest number, and the numbers of all log files.
+    /// Starts a recovery from the newest snapshot and the numbers of all log files. Fails if a file is missing.
     pub(super) fn new(snapshot: Option<(u64, SnapshotMeta)>, mut numbers: Vec<u64>) -> Result<Recovery, Corruption> {
         numbers.sort_unstable();
         let first = snapshot.map_or(FIRST_FILE, |(number, _)| number);
@@ -55,11 +55,12 @@ impl Recovery {
         Ok(Recovery { snapshot, first, last, found })
     }
 
-    /// The files to be read, in this order.
+    /// Returns the numbers of the files to pass to [`Recovery::read`], in order.
     pub(super) fn files(&self) -> std::ops::RangeInclusive<u64> {
         self.first..=self.last
     }
 
+    /// Replays the contents of the next log file.
     pub(super) fn read(&mut self, number: u64, bytes: &[u8]) -> Result<(), Corruption> {
         let bytes = log_text::without_nuls_at_end(bytes);
         let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
@@ -104,7 +105,7 @@ impl Recovery {
     }
 }
 
-/// An error about a file as a whole.
+/// Returns an error that concerns a whole file, not a particular line.
 fn wrong(file: u64, what: String) -> Corruption {
     Corruption { file, line: 1, offset: 0, what, is_foreign: false }
 }

@@ -1,4 +1,4 @@
-//! Snapshots as files: written from the state machine, received from a leader, read piece by piece.
+//! Snapshot files: writing a local snapshot, receiving one from the leader, and reading one in chunks for a follower.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -15,14 +15,14 @@ use crate::text::unpoisoned;
 use crate::types::message::StoreChunk;
 use crate::types::{Identity, SnapshotMeta};
 
-/// How much of a snapshot is read at once.
+/// The buffer size for reading a snapshot.
 const READ_BYTES: usize = 64 * 1024;
 
-/// A snapshot is synced each time it has grown by this many bytes. The log's own syncs wait for each of these, and one
-/// sync of a gigabyte takes seconds.
+/// A snapshot is synced whenever this many bytes have been written. Syncs of the log have to wait for a snapshot's
+/// sync, and syncing a gigabyte at once would take seconds.
 const SYNC_BYTES: usize = 4 * 1024 * 1024;
 
-/// A snapshot that is being written.
+/// A file writer that syncs after every `SYNC_BYTES` bytes.
 #[derive(Debug)]
 struct Growing {
     file: File,
@@ -30,13 +30,13 @@ struct Growing {
 }
 
 impl Growing {
-    /// Makes the file. It cannot be there yet: all names differ, and the start removed what an earlier process left.
+    /// Creates the file. It cannot exist yet, because temporary names are unique and startup removes leftover files.
     fn create(path: &Path) -> Result<Growing, DiskError> {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path);
         Ok(Growing { file: file.or_cannot("create the file", path)?, unsynced: 0 })
     }
 
-    /// The whole file, synced.
+    /// Syncs the file and returns it.
     fn finish(self, path: &Path) -> Result<File, DiskError> {
         self.file.sync_all().or_cannot("sync the snapshot", path)?;
         Ok(self.file)
@@ -59,13 +59,13 @@ impl Write for Growing {
     }
 }
 
-/// A snapshot in its final place, open for the senders. They can read it while they hold this, even after a newer one
-/// has replaced it and its name is gone.
+/// An open snapshot file, shared by the threads that send it to followers. It remains readable even after a newer
+/// snapshot has replaced it and the file is unlinked.
 #[derive(Debug)]
 pub struct SnapshotFile {
     pub(super) number: u64,
     meta: SnapshotMeta,
-    /// Several senders read one file, each only for one piece at a time; the loop never does.
+    /// Senders hold the lock for one chunk at a time. The Raft loop never takes it.
     file: Mutex<File>,
 }
 
@@ -78,10 +78,10 @@ impl SnapshotFile {
         self.meta
     }
 
-    /// Reads it whole, and compares it with what was written. This takes time.
+    /// Reads the whole file and verifies its length and checksum. This is slow for a large snapshot.
     ///
     /// # Errors
-    /// It cannot be read, or it has changed.
+    /// Fails if the file is unreadable or has changed since it was written.
     pub fn prove(&self) -> Result<(), String> {
         let file = unpoisoned(self.file.lock());
         match is_as_written(&file, self.meta) {
@@ -91,17 +91,17 @@ impl SnapshotFile {
         }
     }
 
-    /// The text from byte `offset` on, at most `bytes` bytes: whole characters, at least one. Empty at the end of the
-    /// snapshot.
+    /// Reads up to `max_bytes` bytes at `offset`, ending on a character boundary. The result is empty only at the end
+    /// of the snapshot.
     ///
     /// # Errors
-    /// The file cannot be read, or is not text there. Or `offset` lies within a character or after the end. Or `bytes`
-    /// is too small for one character.
+    /// Fails if the file is unreadable or not UTF-8, if `offset` is inside a character or past the end, or if
+    /// `max_bytes` is too small for one character.
     pub fn chunk(&self, offset: u64, bytes: usize) -> io::Result<String> {
         let left = self.meta.bytes.checked_sub(offset).ok_or(ErrorKind::InvalidInput)?;
         let mut piece = vec![0; bytes.min(usize::try_from(left).unwrap_or(usize::MAX))];
         {
-            // A sender that ended in the middle did no harm: each use begins with a seek.
+            // A poisoned lock is harmless, because every read starts with a seek.
             let mut file = unpoisoned(self.file.lock());
             file.seek(SeekFrom::Start(offset))?;
             file.read_exact(&mut piece)?;
@@ -119,12 +119,12 @@ impl SnapshotFile {
     }
 }
 
-/// A file that is removed when dropped, unless it was renamed.
+/// A file that is removed on drop, unless it was renamed.
 #[derive(Debug)]
 struct TempFile(PathBuf);
 
 impl TempFile {
-    /// Gives it its final name. Not durable before the directory is synced.
+    /// Renames the file. The new name is not durable until the directory is synced.
     fn rename(self, to: &Path) -> Result<(), DiskError> {
         fs::rename(&self.0, to).or_cannot(&format!("rename it to {}", to.display()), &self.0)
     }
@@ -132,12 +132,12 @@ impl TempFile {
 
 impl Drop for TempFile {
     fn drop(&mut self) {
-        // Nothing depends on it; the next start removes what is left. After `rename` nothing has this name.
+        // Errors are ignored: after `rename` the path no longer exists, and startup removes any leftover file.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-/// A snapshot that is whole, synced and verified, under a temporary name.
+/// A complete, synced and verified snapshot that still has a temporary name.
 #[derive(Debug)]
 pub(super) struct Whole {
     meta: SnapshotMeta,
@@ -146,7 +146,7 @@ pub(super) struct Whole {
 }
 
 impl Whole {
-    /// Puts it in its final place, and syncs the directory.
+    /// Renames the file to `snapshot.<number>`, and syncs the directory.
     pub(super) fn publish(self, dir: &Path, number: u64) -> Result<SnapshotFile, DiskError> {
         self.temp.rename(&dir.join(snapshot_name(number)))?;
         directory::sync(dir)?;
@@ -154,18 +154,19 @@ impl Whole {
     }
 }
 
-/// A snapshot to be written, outside the loop.
+/// A job that writes a snapshot outside the Raft loop, to replace the files sealed by
+/// [`Wal::rotate`](super::Wal::rotate).
 #[derive(Debug)]
 pub struct Sealed {
     pub(super) dir: PathBuf,
     pub(super) number: u64,
-    /// The snapshot's last entry: the base of the log file of that number.
+    /// The last entry that the snapshot covers, which is the base of the log file with the same number.
     pub(super) base: LogEnd,
-    /// The state machine through there: a copy, which shares all texts.
+    /// A copy of the state machine as of `base`. It shares its strings with the original.
     pub(super) store: Store,
 }
 
-/// A snapshot ready for [`Wal::publish`](super::Wal::publish). If dropped, it removes its file.
+/// A locally written snapshot, ready for [`Wal::publish`](super::Wal::publish). Dropping it removes its file.
 #[derive(Debug)]
 pub struct Made {
     pub(super) number: u64,
@@ -179,12 +180,12 @@ impl Made {
 }
 
 impl Sealed {
-    /// Writes the snapshot, synced, under the name `snapshot.N.tmp`, and reads it back: the log that it replaces will
-    /// be deleted. This takes time.
+    /// Writes the snapshot to `snapshot.N.tmp` and syncs it. Then reads it back to verify it, because the log files
+    /// that it replaces will be deleted. This is slow for a large snapshot.
     ///
     /// # Errors
-    /// It cannot be written, synced or read back. If only the room is missing, nothing depends on it, and the node goes
-    /// on with a longer log; otherwise the node must end.
+    /// Fails if the file cannot be written, synced or verified. If the disk is full, the node can continue with a
+    /// longer log. After any other error it must exit.
     pub fn make(self) -> Result<Made, DiskError> {
         let Sealed { dir, number, base, store } = self;
         let path = dir.join(format!("{}.tmp", snapshot_name(number)));
@@ -202,8 +203,8 @@ impl Sealed {
     }
 }
 
-/// Has the file the length and the checksum of what was written? This does not read it as a snapshot: the tests prove
-/// that a reader accepts what the writer writes.
+/// Returns whether the file has the length and checksum in `meta`. Does not parse the file: tests check that the parser
+/// accepts everything that the writer produces.
 fn is_as_written(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
     file.seek(SeekFrom::Start(0))?;
     let (mut bytes, mut crc) = (0, 0);
@@ -223,17 +224,18 @@ pub(super) fn load(path: &Path, file: &File) -> Result<(SnapshotMeta, Store), Di
     })
 }
 
-/// Stores the snapshots that a leader sends, piece by piece, outside the loop. One at a time: a piece with offset 0
-/// drops the unfinished one.
+/// Writes the chunks of a leader's snapshot to disk, outside the Raft loop. Receives one snapshot at a time: a chunk at
+/// offset 0 aborts the transfer in progress.
 #[derive(Debug)]
 pub struct Receiver {
     dir: PathBuf,
-    /// How many snapshots were begun. This number is in the name of the file: the last snapshot may be whole and not
-    /// installed yet when the next one begins.
+    /// The number of transfers started. It makes the file names unique, because a complete snapshot may still await
+    /// installation when the next transfer starts.
     begun: u64,
     receiving: Option<Receiving>,
 }
 
+/// A snapshot transfer in progress.
 #[derive(Debug)]
 struct Receiving {
     meta: SnapshotMeta,
@@ -242,18 +244,20 @@ struct Receiving {
     temp: TempFile,
 }
 
+/// The outcome of [`Receiver::store`].
 #[derive(Debug)]
 pub enum Received {
-    /// This many bytes are stored; more must come.
+    /// The snapshot is still incomplete. Holds the number of bytes stored so far.
     Through(u64),
+    /// The snapshot is complete and verified.
     Whole(Box<Stored>),
-    /// The piece does not follow, the disk has no room for it, or the whole differs from its description. All pieces
-    /// are dropped.
+    /// The transfer was aborted and its file removed, because the chunk was out of order, the disk is full, or the
+    /// snapshot is invalid or does not match its metadata. Holds the reason.
     Broken(String),
 }
 
-/// A leader's snapshot: whole, synced and verified, ready for [`Wal::install`](super::Wal::install). If dropped, it
-/// removes its file.
+/// A complete, synced and verified snapshot from the leader, ready for [`Wal::install`](super::Wal::install). Dropping
+/// it removes its file.
 #[derive(Debug)]
 pub struct Stored {
     pub(super) whole: Whole,
@@ -265,27 +269,27 @@ impl Stored {
         self.whole.meta
     }
 
-    /// The state machine that it holds.
+    /// Returns the state machine in the snapshot.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The cluster and the disks, as recorded in the log that it replaces.
+    /// Returns the cluster id and the registered disks in the snapshot.
     pub fn identity(&self) -> &Identity {
         self.store.identity()
     }
 }
 
 impl Receiver {
-    /// `dir` is the node's directory, which must be open already.
+    /// Creates a receiver for the data directory `dir`, which must already be open.
     pub fn new(dir: &Path) -> Receiver {
         Receiver { dir: dir.to_owned(), begun: 0, receiving: None }
     }
 
-    /// Writes a piece after the earlier ones. When the last one is stored, all are synced.
+    /// Appends a chunk to the snapshot. After the last chunk, syncs and verifies the file.
     ///
     /// # Errors
-    /// It cannot be written or synced, and not for want of room. The node must end.
+    /// Fails on any I/O error other than a full disk. The node must then exit.
     pub fn store(&mut self, chunk: &StoreChunk) -> Result<Received, DiskError> {
         match self.write(chunk) {
             Err(DiskError { path, what, no_room: true, .. }) => {
@@ -297,7 +301,7 @@ impl Receiver {
 
     fn write(&mut self, chunk: &StoreChunk) -> Result<Received, DiskError> {
         if chunk.offset == 0 {
-            // This also removes the file of the old one.
+            // Dropping the previous transfer removes its file.
             self.receiving = None;
             self.receiving = Some(self.begin(chunk.meta)?);
         }
@@ -336,6 +340,7 @@ impl Receiver {
 }
 
 impl Receiving {
+    /// Syncs the complete file, parses it, and compares it with the metadata that the leader sent.
     fn finish(self) -> Result<Received, DiskError> {
         let Receiving { meta, file, temp, .. } = self;
         let path = &temp.0;
@@ -360,7 +365,7 @@ mod tests {
 
     #[test]
     fn a_growing_snapshot_is_synced_piece_by_piece() {
-        // `/dev/null` takes all bytes, but cannot be synced.
+        // `/dev/null` accepts every write, but fails to sync.
         let file = File::options().write(true).open("/dev/null").unwrap();
         let mut file = Growing { file, unsynced: 0 };
         let piece = vec![0; SYNC_BYTES / 4];

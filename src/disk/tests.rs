@@ -1,4 +1,4 @@
-//! Real directories, and logs cut and damaged at every byte.
+//! Tests of a single log file: truncation and corruption at every byte, and opening real directories.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};
@@ -18,7 +18,7 @@ pub(super) const ME: NodeId = NodeId(1);
 pub(super) const SIZE: u64 = 3;
 pub(super) const OWNER: Owner = Owner { node: ME, size: SIZE, disk: DiskId(0x9f3a_01c2_d4e5_f607) };
 
-/// A directory that is removed at the end of the test.
+/// A temporary directory that is removed on drop.
 pub(super) struct TempDir(pub(super) PathBuf);
 
 impl TempDir {
@@ -56,7 +56,7 @@ pub(super) fn entry(index: u64, term: u64, text: &str) -> Record {
     })
 }
 
-/// Five batches with every kind of record.
+/// Returns five batches that contain every kind of record except a base.
 fn batches() -> Vec<Vec<Record>> {
     let session = Some(Session { client: ClientId { born: 1, nonce: 0xfeed }, seq: 1 });
     let numbered = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
@@ -69,6 +69,7 @@ fn batches() -> Vec<Vec<Record>> {
     ]
 }
 
+/// Returns the state after applying `batches`.
 fn after(batches: &[Vec<Record>]) -> Persistent {
     let mut persistent = Persistent::default();
     for record in batches.iter().flatten() {
@@ -81,7 +82,7 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scanned, Corruption> {
     scan_file(FIRST_FILE, bytes, None, Persistent::default(), None)
 }
 
-/// What a node finds in these snapshots and log files, by number and in any order.
+/// Runs recovery on in-memory snapshots and log files, which are given with their file numbers in any order.
 pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Result<Recovered, Corruption> {
     let snapshot = snapshots.iter().copied().max_by_key(|(number, _)| *number);
     let numbers = logs.iter().map(|(number, _)| *number).collect();
@@ -93,7 +94,7 @@ pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Resu
     Ok(recovery.found)
 }
 
-/// A log, and the end of each of its batches; the header is the first.
+/// Encodes a log file. Also returns the end offset of each batch, starting with the header.
 pub(super) fn log_of(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Vec<usize>) {
     let mut text = String::new();
     encode_header(owner, &mut text);
@@ -105,7 +106,7 @@ pub(super) fn log_of(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Vec<us
     (text.into_bytes(), ends)
 }
 
-/// Checks what comes back of a log of which `len` bytes are left.
+/// Asserts that `scanned` holds exactly the complete batches within the first `len` bytes of the log.
 fn expect_prefix(scanned: &Scanned, ends: &[usize], len: usize) {
     let whole = ends.iter().filter(|end| **end <= len).count();
     assert_eq!(scanned.last_batch, whole as u64, "{len} bytes");
@@ -151,14 +152,14 @@ fn torn_tail_cut_at_every_byte_gives_back_whole_batches() {
 #[test]
 fn torn_tail_filled_with_nul_or_garbage_is_cut() {
     let (log, ends) = log_of(&OWNER, &batches());
-    // From the end of the header on: before that the file was never longer than the header.
+    // Start after the header, because the file cannot grow beyond it until it is synced.
     for len in ends[0]..log.len() {
         for fill in [&b"\0"[..], b"\n", b"x", b"\xff", b"00000000 9.1/1 vote term=9 for=none\n"] {
             let mut torn = log[..len].to_vec();
-            // Any length after the cut, shorter or longer than the batch.
+            // Vary the length of the garbage, so that it ends before or after the end of the batch.
             let filled = (len * 7) % 300 + 1;
             torn.extend(fill.iter().cycle().take(filled));
-            // The random byte may equal the missing one.
+            // The first garbage byte may happen to equal the original byte.
             let len = if log.starts_with(&torn[..len + 1]) { len + 1 } else { len };
             let scanned = scan(&torn).unwrap_or_else(|corruption| panic!("{len} bytes and {fill:?}: {corruption}"));
             expect_prefix(&scanned, &ends, len);
@@ -261,7 +262,7 @@ fn the_first_record_and_no_other_names_the_node() {
     }
 }
 
-/// The written part of a log file: its length may be set ahead.
+/// Reads a log file without its trailing NULs.
 pub(super) fn written(path: &Path) -> Vec<u8> {
     let mut bytes = fs::read(path).unwrap();
     bytes.truncate(without_nuls_at_end(&bytes).len());
@@ -293,7 +294,7 @@ fn a_new_directory_is_made_and_comes_back_as_it_was_left() {
 #[test]
 fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
     let (log, ends) = log_of(&OWNER, &batches());
-    // Each takes several real syncs, so this skips most lengths: the tests of `scan` use all of them.
+    // Each case needs several real syncs, so only some lengths are tested. The `scan` tests cover all of them.
     for len in (0..log.len()).filter(|len| len % 13 == 0 || ends.iter().any(|end| end.abs_diff(*len) <= 1)) {
         let dir = TempDir::new();
         fs::write(dir.wal(), &log[..len]).unwrap();
@@ -305,7 +306,7 @@ fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
             assert!(note.contains("wal.1: batch") && note.contains("removed the last"), "{note}");
         }
         assert_eq!(opened.disk == OWNER.disk, whole > 0, "a disk that was never synced is new");
-        // The numbers go on, and the tail is gone for good.
+        // Batch numbering continues, and the torn write does not reappear.
         let rest = &batches()[whole.saturating_sub(1)..];
         for batch in rest {
             opened.wal.append(batch).unwrap();
@@ -318,7 +319,7 @@ fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
     }
 }
 
-/// The error says where, what and the fix. What is there stays as it was.
+/// The error must give the location, the problem and the advice, and the file must remain unchanged.
 #[test]
 fn what_is_no_log_of_this_node_is_refused() {
     let diary = "Dear diary, today I learned about consensus.\n".repeat(10);
@@ -329,7 +330,7 @@ fn what_is_no_log_of_this_node_is_refused() {
     for ((name, bytes), error, help) in [
         (file("wal.1", diary.as_bytes()), "wal.1: line 1, byte 0", "move the directory away"),
         (file("wal.1", &damaged), &place, "move the directory away"),
-        // Opened as an empty directory, it would be a new disk beside the old log.
+        // Ignoring this file would create a new disk next to the old log.
         (file("wal", b"log"), "wal", "rename it to wal.1"),
     ] {
         let dir = TempDir::new();
@@ -375,7 +376,7 @@ fn a_failed_write_or_sync_closes_the_log_for_ever() {
     }
 }
 
-/// A disk that takes half of the first write. For the rest it has no room until it was asked this many times.
+/// A mock disk that accepts half of the first write, and then fails the given number of writes with `StorageFull`.
 struct Full(Cursor<Vec<u8>>, u32);
 
 impl Write for Full {
@@ -452,7 +453,7 @@ fn a_long_log_loads_in_linear_time() {
 fn the_search_behind_a_bad_record_takes_linear_time() {
     for joined in [false, true] {
         takes_linear_time(|size| {
-            // A batch full of bait: each line is full of text that looks like the start of a later record.
+            // Fill every line of a batch with decoys that look like the start of a later record.
             let bait = "00000000 9.1/1 entry 1@1 append \"".repeat(200);
             let records = (1..=2 * size).map(|index| entry(index as u64, 1, &bait)).collect();
             let (mut log, ends) = log_of(&OWNER, &[vec![vote(1, 1)], records]);
@@ -460,7 +461,7 @@ fn the_search_behind_a_bad_record_takes_linear_time() {
             log[start_of_bait] = b'x';
             let end = log.len() - 1;
             for byte in &mut log[start_of_bait..end] {
-                // The second time, all in one line.
+                // In the second run, join the whole batch into one line.
                 *byte = if joined && *byte == b'\n' { b'-' } else { *byte };
             }
             let start = work_time();

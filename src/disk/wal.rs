@@ -1,4 +1,16 @@
-//! The log of a running node: how its files are written, sealed, and deleted.
+//! The write-ahead log (WAL), which stores Raft's persistent state on disk.
+//!
+//! Figure 2 requires `currentTerm`, `votedFor` and `log[]` to be on stable storage before a node responds to an RPC.
+//! Each change to this state is a [`Record`]. The Raft loop passes the new records to [`Wal::append`], which writes
+//! them as one batch and syncs it. After a restart, [`open()`](super::open()) replays the records to rebuild the state.
+//!
+//! The WAL is a sequence of text files, `wal.1`, `wal.2` …, in the format described in [`log_text`]. Only the last one,
+//! the *active* file, is written to; the earlier ones are *sealed*. Log compaction (§7) has three steps:
+//!
+//! 1. [`Wal::rotate`] starts a new file. Its *opening* batch names the *base*, the last entry that the snapshot will
+//!    cover, and repeats the term, the vote and all later entries.
+//! 2. [`Sealed::make`] writes the snapshot on another thread.
+//! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Seek, SeekFrom, Write};
@@ -16,68 +28,73 @@ use super::snapshots::{Made, Sealed, SnapshotFile, Stored, Whole};
 use crate::store::Store;
 use crate::types::Record;
 
-/// A log file's length is set this many bytes ahead. A sync of a file that has not grown writes no new length, which
-/// saves a third of its time on ext4. The bytes ahead are NULs, and a reader stops there.
+/// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
+/// length, which makes it a third faster on ext4. The unused part reads as NULs, which readers ignore.
 const AHEAD_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Only a batch of at most this many bytes sets the length ahead.
+/// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
 const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
-/// For how long a write to the log waits for room, and how often it tries.
+/// How long a write is retried while the disk is full, and the delay between attempts.
 const ROOM_PATIENCE: Duration = Duration::from_secs(1);
 const ROOM_PAUSE: Duration = Duration::from_millis(1);
 
-/// How many bytes of the buffer stay after a larger batch.
+/// The capacity to which the write buffer shrinks after a large batch.
 const KEPT_BUFFER_BYTES: usize = 1024 * 1024;
 
-/// The file that gets the batches.
+/// The log file that new batches are appended to.
 #[derive(Debug)]
 pub(super) struct ActiveFile {
     pub(super) file: File,
     pub(super) path: PathBuf,
+    /// The `N` in `wal.N`.
     pub(super) number: u64,
+    /// The number of the last batch in the file.
     pub(super) last_batch: u64,
-    /// Its length, and the length of its opening, in bytes.
+    /// The number of bytes written, which is also the offset of the next batch.
     pub(super) len: u64,
+    /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
     pub(super) opening: u64,
 }
 
-/// What became of a snapshot.
+/// The outcome of [`Wal::publish`].
 #[derive(Debug)]
 pub enum Published {
+    /// The snapshot is now the node's current one.
     InPlace(Arc<SnapshotFile>),
-    /// A newer one was installed meanwhile. To delete a large file takes time, so the caller does it.
+    /// A newer snapshot was installed in the meantime. The caller must drop this one, which deletes its file and can be
+    /// slow.
     Outdated(Made),
 }
 
-/// The log of a running node. Holds the lock of its directory.
+/// The write-ahead log of a running node. Holds the lock on the data directory until it is dropped.
 #[derive(Debug)]
 pub struct Wal {
     dir: PathBuf,
     _lock: File,
     owner: Owner,
     pub(super) active: ActiveFile,
-    /// The length of the active file, with the NULs at its end.
+    /// The length of the active file, including the trailing NULs.
     ahead: u64,
-    /// The files before it that no snapshot covers, with their lengths in bytes.
+    /// The sealed files that no snapshot covers yet, as (file number, length in bytes).
     sealed: Vec<(u64, u64)>,
-    /// How many bytes these had when the node started; 0 once the next file is begun. A crash may have come before
-    /// their snapshot.
+    /// The total size of the sealed files found at startup, whose snapshot may have been interrupted by a crash. Reset
+    /// to 0 by the next rotation.
     left: u64,
-    /// The snapshot with which the log begins.
+    /// The current snapshot, which replaces the start of the log.
     snapshot: Option<Arc<SnapshotFile>>,
-    /// The text of the batch under way; the next batch reuses its memory.
+    /// The encoded batch being written. Reused to avoid an allocation per batch.
     buffer: String,
     syncs: u64,
-    /// Entries in the batches.
+    /// The number of entries appended since startup.
     entries: u64,
     note: Note,
-    /// Set during a step, so it stays set after one that failed.
+    /// Whether a disk operation has failed. See [`Wal::guarded`].
     failed: bool,
 }
 
 impl Wal {
-    /// The log whose last file is open and synced.
+    /// Creates a WAL from recovered files. The active file must already be synced.
     pub(super) fn new(
         dir: &Path,
         lock: File,
@@ -104,34 +121,39 @@ impl Wal {
         }
     }
 
-    /// Writes the records as one batch and syncs it: one write, one `fdatasync`. Without records it writes nothing. A
-    /// batch with a base goes to [`Wal::seal`] or [`Wal::install`].
+    /// Appends `records` as one batch, with one write and one `fdatasync`. They are durable when this returns. Does
+    /// nothing if `records` is empty.
     ///
     /// # Errors
-    /// This or an earlier write or sync failed. The node must end.
+    /// Fails if the write or the sync fails, or if an earlier operation has failed. The node must then exit.
+    ///
+    /// # Panics
+    /// Panics if the batch starts with a [`Record::Base`]. Use [`Wal::rotate`] or [`Wal::install`] for such a batch.
     pub fn append(&mut self, records: &[Record]) -> Result<(), DiskError> {
         assert!(!matches!(records.first(), Some(Record::Base { .. })), "a base opens a new file");
         self.step(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
-    /// Notes that the log is committed through this entry.
+    /// Saves the last committed entry as a hint for the next startup. Does not sync, and ignores errors.
     pub fn note_committed(&mut self, end: LogEnd) {
         self.note.write(end);
     }
 
-    /// Does something that changes the disk. If it fails, the disk's content is unknown, and every later step is
-    /// refused.
+    /// Runs an operation that modifies the disk, unless an earlier one has failed. After a failure the contents of the
+    /// disk are unknown, so the WAL rejects all further operations.
     fn step<T>(&mut self, act: impl FnOnce(&mut Wal) -> Result<T, DiskError>) -> Result<T, DiskError> {
         if self.failed {
             let help = "stop the node; a failed write or sync is never retried";
             return Err(DiskError::new(&self.active.path, "the log is closed after a failed write", help));
         }
+        // The flag stays set if the operation returns an error or panics.
         self.failed = true;
         let done = act(self)?;
         self.failed = false;
         Ok(done)
     }
 
+    /// Encodes `records` as the next batch, writes it to the active file, and syncs the file.
     fn write_batch(&mut self, records: &[Record]) -> Result<(), DiskError> {
         let batch = self.active.last_batch + 1;
         self.buffer.clear();
@@ -152,8 +174,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Prepares to write a batch of `bytes`. If the length cannot be set, or the batch is large (it needs new blocks in
-    /// any case), the file grows with the write instead.
+    /// Extends the active file to the next multiple of `EXTEND_BYTES`, if a batch of `bytes` does not fit. If the batch
+    /// is large or the extension fails, the write itself grows the file.
     fn set_length_ahead(&mut self, bytes: u64) {
         let needed = self.active.len + bytes;
         if needed > self.ahead {
@@ -163,23 +185,27 @@ impl Wal {
         }
     }
 
-    /// Closes the file and opens the next one with `opening` ([`Raft::opening`](crate::raft::Raft::opening)), synced.
-    /// All appended batches are on the disk already. `store` is the state machine through the base of `opening`.
-    /// Another thread can write the result as a snapshot, and the loop publishes it. Until then nothing is deleted. The
-    /// opening may begin before that of the present file: after a restart the node may not know yet how much is
-    /// committed.
+    /// Seals the active file, and starts a new one with the records in `opening` (see
+    /// [`Raft::opening`](crate::raft::Raft::opening)). The new file is durable when this returns.
+    ///
+    /// `store` is the state machine as of the base of `opening`. Returns a job that writes it as a snapshot, and can
+    /// run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].
+    ///
+    /// The new base may precede that of the current file, because a restarted node may not know its commit index yet.
     ///
     /// # Errors
-    /// The new file cannot be made, written or synced, or an earlier step failed. The node must end.
+    /// Fails if the new file cannot be created, written or synced, or if an earlier operation has failed. The node must
+    /// then exit.
     pub fn seal(&mut self, opening: &[Record], store: Store) -> Result<Sealed, DiskError> {
         self.step(|wal| wal.begin_file(opening))?;
         Ok(Sealed { dir: self.dir.clone(), number: self.active.number, base: base_of(opening), store })
     }
 
-    /// Puts a snapshot in place of the log files that it covers; a separate thread deletes them.
+    /// Makes a locally written snapshot the current one, unless it is outdated. The files that it replaces are deleted
+    /// in the background.
     ///
     /// # Errors
-    /// It cannot be renamed, the directory cannot be synced, or an earlier step failed. The node must end.
+    /// Fails if the rename or the directory sync fails, or if an earlier operation has failed. The node must then exit.
     pub fn publish(&mut self, made: Made) -> Result<Published, DiskError> {
         self.step(|wal| match &wal.snapshot {
             Some(file) if file.number >= made.number => Ok(Published::Outdated(made)),
@@ -187,11 +213,11 @@ impl Wal {
         })
     }
 
-    /// Replaces everything with a leader's snapshot, and opens a new file after it with `records`, which begin with its
-    /// base. Returns the state machine in the snapshot.
+    /// Replaces the whole log with a snapshot from the leader (Figure 13), followed by `records` in a new file. The
+    /// first record must be the snapshot's base. Returns the snapshot file and the state machine that it contains.
     ///
     /// # Errors
-    /// Some step of making, writing, renaming or syncing failed, now or earlier. The node must end.
+    /// Fails on any I/O error, or if an earlier operation has failed. The node must then exit.
     pub fn install(&mut self, records: &[Record], stored: Stored) -> Result<(Arc<SnapshotFile>, Store), DiskError> {
         let meta = stored.meta();
         assert_eq!(
@@ -200,14 +226,14 @@ impl Wal {
             "the log begins where the snapshot ends"
         );
         self.step(|wal| {
-            // The new file first: no node can start from a snapshot without the records after it.
+            // Write the log file first: a node cannot recover from a snapshot whose log file is missing.
             wal.begin_file(records)?;
             let file = wal.put_in_place(stored.whole, wal.active.number)?;
             Ok((file, stored.store))
         })
     }
 
-    /// Makes the next file, with its name durable too.
+    /// Creates the next log file, syncs it and the directory, and makes it the active file.
     fn begin_file(&mut self, opening: &[Record]) -> Result<(), DiskError> {
         let number = self.active.number + 1;
         let path = self.dir.join(wal_name(number));
@@ -226,7 +252,7 @@ impl Wal {
         file.sync_all().or_cannot("sync the first records", &path)?;
         directory::sync(&self.dir)?;
 
-        // Cuts off the unused part of the length. If that fails, a reader still stops before it.
+        // Trim the trailing NULs of the old file. A failure is harmless, because readers ignore them.
         let _ = self.active.file.set_len(self.active.len);
         self.sealed.push((self.active.number, self.active.len));
         let len = self.buffer.len() as u64;
@@ -236,12 +262,13 @@ impl Wal {
         Ok(())
     }
 
+    /// Renames the snapshot to `snapshot.<number>`, and starts deleting the files with lower numbers.
     fn put_in_place(&mut self, whole: Whole, number: u64) -> Result<Arc<SnapshotFile>, DiskError> {
         let file = Arc::new(whole.publish(&self.dir, number)?);
         self.sealed.retain(|(sealed, _)| *sealed >= number);
         self.snapshot = Some(file.clone());
         let dir = self.dir.clone();
-        // To unlink a large file takes time. If there is no thread, the next start does it.
+        // Deleting large files is slow, so use a thread. If it cannot be spawned, the next startup deletes them.
         let _ = thread::Builder::new().name("disk-sweep".to_owned()).spawn(move || directory::sweep(&dir, number));
         Ok(file)
     }
@@ -251,41 +278,41 @@ impl Wal {
         self.buffer.shrink_to(KEPT_BUFFER_BYTES);
     }
 
-    /// How many syncs the log files have had since they were opened, the sync at the opening included.
+    /// Returns the number of log file syncs since startup, including the one during recovery.
     pub fn syncs(&self) -> u64 {
         self.syncs
     }
 
-    /// How many entries were appended since then.
+    /// Returns the number of entries appended since startup.
     pub fn entries(&self) -> u64 {
         self.entries
     }
 
-    /// The length of the log in bytes: of all its files that no snapshot covers.
+    /// Returns the total size in bytes of the log files that no snapshot covers.
     pub fn log_bytes(&self) -> u64 {
         self.sealed.iter().map(|(_, len)| len).sum::<u64>() + self.active.len
     }
 
-    /// How many bytes the log has grown since it was last sealed. What was sealed before the start counts too: its
-    /// snapshot may still be due.
+    /// Returns the number of bytes appended since the last rotation. Sealed files found at startup count too, because
+    /// their snapshot is still missing.
     pub fn grown_bytes(&self) -> u64 {
         self.left + self.active_bytes()
     }
 
-    /// How many bytes the active file has grown.
+    /// Returns the number of bytes appended to the active file after its opening batch.
     pub fn active_bytes(&self) -> u64 {
         self.active.len - self.active.opening
     }
 
-    /// Replaces the log with another file, to see it fail.
+    /// Swaps the active file's handle, so that a test can inject I/O errors.
     #[cfg(test)]
     pub(super) fn replace_file(&mut self, file: File) -> File {
         std::mem::replace(&mut self.active.file, file)
     }
 }
 
-/// Writes at byte `at`. If the disk is full it tries again, for `ROOM_PATIENCE`: a snapshot that does not fit fills the
-/// disk only for a moment, until its file is removed.
+/// Writes `bytes` at `offset`, retrying for up to `DISK_FULL_TIMEOUT` if the disk is full. A snapshot that does not fit
+/// fills the disk only briefly, until its file is removed.
 pub(super) fn write_at(file: &mut (impl Write + Seek), at: u64, bytes: &[u8]) -> io::Result<()> {
     let start = Instant::now();
     loop {
@@ -296,7 +323,7 @@ pub(super) fn write_at(file: &mut (impl Write + Seek), at: u64, bytes: &[u8]) ->
     }
 }
 
-/// The last entry before a new file, and the running checksum through it.
+/// Returns the base of an opening batch: the last entry before the new file, and the log's checksum up to that entry.
 fn base_of(opening: &[Record]) -> LogEnd {
     match opening.first() {
         Some(Record::Base { id, sum }) => LogEnd { last: *id, sum: *sum },

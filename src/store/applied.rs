@@ -1,36 +1,34 @@
-//! The result of an entry.
+//! The result of applying an entry to the state machine.
 
 use std::fmt;
 
 use super::limits::{MAX_KEPT_BYTES, MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_SESSIONS, SESSION_ANSWERS};
 use crate::types::{EntryId, VALUE_BYTES};
 
-/// The result of a committed entry. `Display` says it in words, for the client.
+/// The result of applying a committed entry. `Display` formats it as a message for the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// Done: the strings are in their list, by this entry.
+    /// The write was applied by the given entry.
     Ok(EntryId),
-    /// A retry: this earlier entry did it already. Not done again.
+    /// The request is a retry. The given earlier entry already applied it, so it was skipped.
     Repeated(EntryId),
-    /// The entry of a new leader; nothing to do.
+    /// The entry has no client request: it is a new leader's no-op, or registers disks.
     Noop,
-    /// The node is trusted with its new disk, by this entry.
+    /// The given entry readmitted a node with its new disk.
     Readmitted(EntryId),
-    /// Refused by this entry, and a retry gets the same answer: the list would have grown beyond [`MAX_LIST_BYTES`] or
-    /// [`MAX_LIST_VALUES`], or all lists beyond [`MAX_KEYS`] or [`MAX_KEPT_BYTES`]. Nothing changed.
+    /// Entry `id` rejected the write, because the list would exceed [`MAX_LIST_BYTES`] or [`MAX_LIST_VALUES`], or the
+    /// store would exceed [`MAX_KEYS`] or [`MAX_KEPT_BYTES`]. Nothing changed, and a retry gets the same result.
     Full { id: EntryId },
-    /// Refused: not the session's next number, which is `expected`. Not applied.
+    /// The request was rejected, because the session's next sequence number is `expected`.
     Gap { expected: u64 },
-    /// Refused: the store has forgotten the session, so it cannot say whether this number was applied before. Not
-    /// applied now.
+    /// The request was rejected, because its session is evicted or unknown. It may have been applied earlier.
     Expired,
-    /// A retry of a number whose answer is forgotten: it was applied, but its entry is not known any more. Not applied
-    /// again.
+    /// The request is a retry and was skipped. It was handled earlier, but its result is no longer cached.
     Forgotten,
 }
 
 impl Applied {
-    /// Why the entry has changed nothing, for the log output. `None`: it was applied, or had nothing to apply.
+    /// Returns the reason why the entry was skipped, for log output. Returns `None` if it was applied or is a no-op.
     pub(crate) fn why_skipped(self) -> Option<String> {
         Some(match self {
             Applied::Ok(_) | Applied::Noop | Applied::Readmitted(_) => return None,

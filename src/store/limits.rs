@@ -1,23 +1,23 @@
-//! How much the store keeps. Entries, strings and bytes count, never seconds.
+//! The size limits of the store. None depends on time, so all nodes enforce them identically.
 
 use crate::types::{MAX_TEXT_BYTES, MAX_VALUES};
 
-/// The most text of one list, in bytes of UTF-8: 1 MiB. The lab's log alone has no limit.
+/// The maximum total length of one list's strings, in bytes (1 MiB). Does not apply to the lab's log.
 pub const MAX_LIST_BYTES: usize = 1024 * 1024;
-/// The most strings of one list, except the lab's log.
+/// The maximum number of strings in one list. Does not apply to the lab's log.
 pub const MAX_LIST_VALUES: usize = 64 * 1024;
-/// The most keys, without the lab's log.
+/// The maximum number of keys, not counting the lab's log.
 pub const MAX_KEYS: usize = 64 * 1024;
-/// The most that all keys and their lists may take together, in bytes of memory: 64 MiB. A key counts its text and
-/// `KEY_BYTES`, a string its text and `VALUE_BYTES`.
+/// The maximum estimated memory for all keys and their lists (64 MiB). A key counts as its length plus
+/// `KEY_OVERHEAD_BYTES`, and a string as its length plus `VALUE_BYTES`.
 pub const MAX_KEPT_BYTES: usize = 64 * 1024 * 1024;
-/// What a key takes besides its text: its place in the tree, its list's head, and the allocator's overhead.
+/// The estimated memory per key besides its text: the tree slot, the list header, and allocator overhead.
 pub(super) const KEY_BYTES: usize = 192;
-/// How many sessions the store keeps. One more evicts the session whose last request is the oldest in the log.
+/// The maximum number of sessions. Beyond this, the least recently used session is evicted.
 pub const MAX_SESSIONS: usize = 1024;
-/// Answers kept for a session, so also the most requests that a client may have under way. All sessions together take
-/// at most about 4 MiB.
+/// The number of results cached per session, which is also the maximum number of requests that a client may have in
+/// flight. All sessions together use at most about 4 MiB.
 pub const SESSION_ANSWERS: usize = 256;
 
-// The strings of one put always fit.
+// A single `put` can never exceed the limits of a list.
 const _: () = assert!(MAX_TEXT_BYTES <= MAX_LIST_BYTES && MAX_VALUES <= MAX_LIST_VALUES);

@@ -1,14 +1,17 @@
-//! The state machine: keys with lists of strings, the lab's log among them, and the sessions, which keep a retry from
-//! appending twice.
+//! The replicated state machine: a map from keys to lists of strings, and client sessions that deduplicate retries.
 //!
-//! Every node applies the same entries in the same order and must reach the same state (thesis §6.3). So the code here
-//! uses only the entries: no clock, no random number, no client address. This also holds for what the store forgets:
-//! the limits of sessions and lists count entries, strings and bytes, never seconds.
+//! Every node applies the same entries in the same order, and must reach the same state (thesis §6.3). This code
+//! therefore depends only on the entries, never on a clock, a random number or a client's address. For the same reason,
+//! its limits count entries, strings and bytes rather than time.
 //!
-//! - `strings`: the list of [`LOG_KEY`], the lab's log; it only grows, and each string keeps its `index@term`
-//! - the lists of all other keys: only strings, and the last entry that changed the list
-//! - `sessions`: exactly once; `limits`: how much is kept
-//! - [`pages`]: what readers get; [`snapshot`]: the store as text; [`restore`]: a store from a snapshot's items
+//! The list under [`LOG_KEY`] is the *lab's log*, which holds the strings of `append` requests. Unlike other lists, it
+//! is append-only and stores each string with the `index@term` of its entry.
+//!
+//! - `strings`: the lab's log
+//! - `sessions`: exactly-once semantics
+//! - [`limits`]: size limits
+//! - [`pages`]: paginated reads
+//! - [`snapshot`] and [`restore`]: serializing a store, and rebuilding it
 
 mod applied;
 pub mod limits;
@@ -32,12 +35,12 @@ pub use sessions::SessionState;
 use sessions::Sessions;
 pub use strings::LogStrings;
 
-/// The list of a key other than the lab's log.
+/// The value of any key other than [`LOG_KEY`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List {
-    /// The strings in their order. They share their memory with the entries that brought them.
+    /// The strings, which share their memory with the log entries that added them.
     values: Vec<Arc<str>>,
-    /// Bytes of all of them.
+    /// The total length of the strings in bytes.
     bytes: usize,
     /// The last entry that changed the list.
     changed: EntryId,
@@ -48,12 +51,13 @@ impl List {
         &self.values
     }
 
+    /// Returns the last entry that changed the list.
     pub fn changed(&self) -> EntryId {
         self.changed
     }
 }
 
-/// What a key and its list take in memory, in bytes.
+/// Estimates the memory, in bytes, for `key` and a list of `values` strings with a total length of `bytes`.
 fn weight(key: &str, values: usize, bytes: usize) -> usize {
     KEY_BYTES + key.len() + values * VALUE_BYTES + bytes
 }
@@ -62,20 +66,19 @@ fn bytes_of(values: &[Arc<str>]) -> usize {
     values.iter().map(|value| value.len()).sum()
 }
 
-/// The state machine of one node. Two stores are equal if they applied the same entries.
+/// The state machine of one node. Stores that have applied the same entries are equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     last_applied: Index,
-    /// The lab's log, the list of [`LOG_KEY`], in the order of the entries. Its indexes have gaps where an entry
-    /// brought no string for it, and the strings of one `append-to` have one id. It shares its strings with the log,
-    /// and grows with it.
+    /// The lab's log, in entry order. Its indexes have gaps where an entry added no string, and all strings of one
+    /// `append-to` have the same id. The strings share their memory with the Raft log.
     strings: LogStrings,
-    /// All other keys, never [`LOG_KEY`]. Copies of the store share each list until one of them changes it.
+    /// The lists of all keys except [`LOG_KEY`]. Clones of the store share each list, copy-on-write.
     lists: BTreeMap<Arc<str>, Arc<List>>,
-    /// What `lists` takes in memory, in bytes.
+    /// The estimated memory use of `lists` in bytes.
     kept_bytes: usize,
     sessions: Sessions,
-    /// Cluster and disks, as the entries name them: a snapshot must hold what the log before it said.
+    /// The cluster id and the disks registered by applied entries. Kept here so that snapshots include them.
     identity: Identity,
 }
 
@@ -84,8 +87,10 @@ impl Store {
         Store::default()
     }
 
-    /// Applies the next committed entry. It can apply every entry. A skipped or repeated entry would be a bug of this
-    /// program, and an assertion catches it.
+    /// Applies the next committed entry, and returns the result for the client.
+    ///
+    /// # Panics
+    /// Panics if an entry is skipped or repeated, which would be a bug in the caller.
     pub fn apply(&mut self, entry: &Entry) -> Applied {
         assert_eq!(entry.id.index, self.last_applied + 1, "entries are applied in order, each once (§5.3)");
         self.last_applied = entry.id.index;
@@ -99,9 +104,9 @@ impl Store {
         }
     }
 
-    /// Can this state follow from `earlier` with the `entries` after it, by more entries of the same log? No string of
-    /// the lab's log may be missing, and each list must have been changed last by the same entry or a later one. (What
-    /// another history did to the same list cannot be seen.)
+    /// Returns whether this store can be a later state of `earlier` with `entries` applied. It must contain all strings
+    /// of that state's lab's log, and each list must have been last changed by the same entry or a later one. A
+    /// diverged history that changed a list later is not detected.
     pub fn goes_on_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));
@@ -112,7 +117,7 @@ impl Store {
         self.strings.goes_on_from(&earlier.strings) && earlier.lists.iter().all(is_later)
     }
 
-    /// Carries out a request, unless its session forbids it.
+    /// Runs `operation`, unless the session check finds that the request is a retry, out of order, or expired.
     fn once(&mut self, session: Option<Session>, id: EntryId, act: impl FnOnce(&mut Store) -> Applied) -> Applied {
         let Some(session) = session else { return act(self) };
         if let Some(refused) = self.sessions.refused(id, session) {
@@ -124,12 +129,12 @@ impl Store {
         applied
     }
 
-    /// The index of the last entry that was applied, 0 before the first.
+    /// Returns the index of the last applied entry, or 0 if there is none.
     pub fn last_applied(&self) -> Index {
         self.last_applied
     }
 
-    /// How many keys have a list. The lab's log is one of them once it has a string.
+    /// Returns the number of keys, including [`LOG_KEY`] if the lab's log is not empty.
     pub fn keys_len(&self) -> usize {
         self.lists.len() + usize::from(!self.strings.is_empty())
     }
@@ -146,12 +151,12 @@ impl Store {
         &self.lists
     }
 
-    /// What is kept of each session.
+    /// Returns the state of each session that has not been evicted.
     pub fn session_states(&self) -> &BTreeMap<ClientId, SessionState> {
         &self.sessions.states
     }
 
-    /// Sessions that were not used after this index have been evicted; 0 if none was.
+    /// Returns the eviction watermark: all sessions last used at or before this index are evicted. 0 if none is.
     pub fn evicted_through(&self) -> Index {
         self.sessions.evicted_through
     }
@@ -161,8 +166,9 @@ impl Store {
         Applied::Ok(id)
     }
 
+    /// Applies a `put` or `append-to`, unless the result would exceed a limit.
     fn write(&mut self, id: EntryId, write: &KeyWrite) -> Applied {
-        // No decoder accepts a put on this key: the lab's log only grows, for every client.
+        // The lab's log is append-only. The decoders reject a `put` on its key, so this is always an append.
         if &*write.key == LOG_KEY {
             write.values.iter().for_each(|value| self.strings.push(id, value.clone()));
             return Applied::Ok(id);
@@ -178,7 +184,7 @@ impl Store {
         let kept = self.kept_bytes - old_weight + weight(&write.key, values, bytes);
         let grows = kept > self.kept_bytes;
         let crowded = (grows && kept > MAX_KEPT_BYTES) || (old.is_none() && keys >= MAX_KEYS);
-        // An entry before the one that names the cluster is of format 1, which had no limits on all lists together.
+        // Entries that precede the cluster id were written in format 1, which had no store-wide limits.
         let limited = self.identity.cluster.is_some();
         if values > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limited && crowded) {
             return Applied::Full { id };

@@ -1,4 +1,4 @@
-//! What readers get: one page at a time, limited in number and bytes.
+//! Paginated reads of the store. A page is limited by its number of items and its size in bytes.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -7,38 +7,42 @@ use super::Store;
 use crate::text::quoted_len;
 use crate::types::{EntryId, Index, LOG_KEY};
 
+/// A page of the lab's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPage {
     pub strings: Vec<(EntryId, Arc<str>)>,
-    /// The log index to ask from for the next page. It is greater than [`Store::last_applied`] if this is the last page
-    /// so far.
+    /// The log index at which the next page starts. Greater than [`Store::last_applied`] if this is currently the last
+    /// page.
     pub next: Index,
 }
 
+/// A page of one key's list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListPage {
     pub values: Vec<Arc<str>>,
-    /// The number to ask from for the next page; numbers start at 1. It is greater than `total` if this is the last
-    /// page.
+    /// The one-based position at which the next page starts. Greater than `total` if this is the last page.
     pub next: u64,
-    /// How many strings the whole list has.
+    /// The number of strings in the whole list.
     pub total: u64,
-    /// The last entry that changed the list. Pages with the same entry belong to the same list.
+    /// The last entry that changed the list. Pages with the same value come from the same version of the list.
     pub changed: EntryId,
 }
 
+/// A page of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeysPage {
-    /// Each with how many strings its list has.
+    /// Each key with the length of its list.
     pub keys: Vec<(Arc<str>, u64)>,
-    /// The key to ask from for the next page; `None` if this is the last one.
+    /// The key at which the next page starts, or `None` if this is the last page.
     pub next: Option<Arc<str>>,
 }
 
 impl Store {
-    /// The strings of the lab's log from log index `from` on: at most `max_count`, and at most `max_bytes` on the wire.
-    /// It takes all strings of an entry or none, because the next page is asked for by index. But it always takes one
-    /// entry, or a long one would block the way for ever.
+    /// Returns a page of the lab's log, starting at log index `from`, with at most `max_count` strings and `max_bytes`
+    /// encoded bytes.
+    ///
+    /// An entry is never split, because pages are requested by index. The first entry is included even if it exceeds
+    /// the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
         let start = self.strings.place_of(from);
         let texts = self.strings.since(start).map(|(_, text)| text);
@@ -51,14 +55,15 @@ impl Store {
         }
         let next = match self.strings.since(end).next() {
             Some((id, _)) => id.index,
-            // The client asked from an index beyond the end, and wants nothing before it.
+            // If `from` is past the end, do not send the client back to an earlier index.
             None => from.max(self.last_applied + 1),
         };
         LogPage { strings: self.strings.since(start).take(end - start).cloned().collect(), next }
     }
 
-    /// The list of a key from string number `from` on; numbers start at 1. At most `max_count` strings, and at most
-    /// `max_bytes` on the wire, but always one. `None` if there is no such key.
+    /// Returns a page of the list of `key`, starting at the one-based position `from`, or `None` if the key does not
+    /// exist. The page has at most `max_count` strings and `max_bytes` encoded bytes, but the first string is always
+    /// included.
     pub fn get(&self, key: &str, from: u64, max_count: usize, max_bytes: usize) -> Option<ListPage> {
         let skip = usize::try_from(from.saturating_sub(1)).unwrap_or(usize::MAX);
         let (values, total, changed): (Vec<Arc<str>>, _, _) = if key == LOG_KEY {
@@ -76,7 +81,8 @@ impl Store {
         Some(ListPage { values, next, total: total as u64, changed })
     }
 
-    /// The keys in the order of their bytes, from this one on or from the first: at most `max_count`, but always one.
+    /// Returns up to `max_count` keys in byte order, starting at `from` or at the first key. A `max_count` of 0 is
+    /// treated as 1.
     pub fn keys(&self, from: Option<&str>, max_count: usize) -> KeysPage {
         let from = from.unwrap_or("");
         let lab =
@@ -92,7 +98,7 @@ impl Store {
     }
 }
 
-/// How many of these strings fit one page: at least one.
+/// Returns how many of `strings` fit on one page. The first string always fits.
 fn fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usize, max_bytes: usize) -> usize {
     let mut bytes = 0;
     strings

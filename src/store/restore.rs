@@ -1,5 +1,7 @@
-//! A store from the items of a snapshot, one by one. It trusts nothing: it refuses, in words, any item that no sequence
-//! of entries could produce. The limits of all lists together hold for new entries, not here.
+//! Rebuilds a store from the items of a snapshot.
+//!
+//! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The
+//! store-wide limits are not checked, because they apply only to new entries.
 
 use std::sync::Arc;
 
@@ -10,18 +12,18 @@ use crate::types::{
     NodeId, VALUE_BYTES,
 };
 
-/// A store under construction. Items come in the order of the store: cluster, nodes, strings of the lab's log, keys
-/// each followed by its strings, sessions.
+/// A builder for a [`Store`]. Items must be added in snapshot order: the cluster id, the disks, the strings of the
+/// lab's log, each key followed by its values, and the sessions.
 #[derive(Debug)]
 pub struct Restore {
     last: EntryId,
     store: Store,
-    /// How many strings of the lab's log the last entry has brought, and their bytes.
+    /// The number and total length of the strings that the most recent entry added to the lab's log.
     group: (usize, usize),
 }
 
 impl Restore {
-    /// An empty store that has applied everything through `last`.
+    /// Starts with an empty store whose last applied entry is `last`.
     pub fn new(last: EntryId, evicted_through: Index) -> Result<Restore, String> {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
@@ -31,10 +33,12 @@ impl Restore {
         Ok(Restore { last, store, group: (0, 0) })
     }
 
+    /// Sets the cluster id.
     pub fn cluster(&mut self, cluster: ClusterId) {
         self.store.identity.cluster = Some(cluster);
     }
 
+    /// Adds the registered disk of the next node.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
             self.happened(disk.since)?;
@@ -47,7 +51,7 @@ impl Restore {
         Ok(())
     }
 
-    /// The next string of the lab's log.
+    /// Adds the next string of the lab's log.
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
         self.happened(id)?;
         let before = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);
@@ -63,7 +67,7 @@ impl Restore {
         Ok(())
     }
 
-    /// The next key; its strings follow.
+    /// Adds the next key, with an empty list.
     pub fn key(&mut self, key: Arc<str>, changed: EntryId) -> Result<(), String> {
         self.happened(changed)?;
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
@@ -80,7 +84,7 @@ impl Restore {
         Ok(())
     }
 
-    /// The next string of the last key.
+    /// Appends a string to the list of the most recently added key.
     pub fn value(&mut self, text: Arc<str>) -> Result<(), String> {
         let Some(mut last) = self.store.lists.last_entry() else {
             return Err("a string before the first key".to_owned());
@@ -98,6 +102,7 @@ impl Restore {
         Ok(())
     }
 
+    /// Adds the next session.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
         if sessions.states.keys().next_back().is_some_and(|before| *before >= client) {
@@ -137,18 +142,18 @@ impl Restore {
         Ok(self.store)
     }
 
-    /// Refuses an `id` that no entry of the log through `last` can have.
+    /// Fails if `id` cannot be an entry that the snapshot covers.
     fn happened(&self, id: EntryId) -> Result<(), String> {
         if is_in_log(id, self.last) { Ok(()) } else { Err(format!("{id} in a snapshot through {}", self.last)) }
     }
 }
 
-/// Can `id` be an entry of a log that ends with `last`?
+/// Returns whether `id` can be an entry of a log that ends with `last`.
 fn is_in_log(id: EntryId, last: EntryId) -> bool {
     id == last || (id.index > 0 && id.term > 0 && follows(id, last))
 }
 
-/// Can `later` come after `earlier` in one log?
+/// Returns whether `later` can come after `earlier` in the same log.
 fn follows(earlier: EntryId, later: EntryId) -> bool {
     earlier.index < later.index && earlier.term <= later.term
 }

@@ -1,20 +1,24 @@
-//! The sessions: they keep a retry from being applied twice.
+//! Client sessions, which prevent a retried request from being applied twice.
 //!
-//! # Exactly once
+//! # Exactly-once semantics
 //!
-//! A client numbers its requests 1, 2, 3 … and a retry keeps its number. The store applies only the next number of a
-//! session. It answers an earlier number from memory. It refuses a later one, because the request before it was lost
-//! and may still arrive. So a client may have many requests under way, but at most [`SESSION_ANSWERS`]: the store keeps
-//! this many answers. An append to a full list also uses up its number: once a client has heard that nothing was
-//! appended, a late copy of the request must not append it.
+//! A client numbers its requests 1, 2, 3 …, and a retry reuses the original number. The store applies only a session's
+//! next sequence number. For an earlier number it returns the cached result. It rejects a later number, because the
+//! preceding request is missing and may still arrive. The store caches [`SESSION_ANSWERS`] results per session, so a
+//! client may have that many requests in flight.
 //!
-//! # Sessions without an entry to open them
+//! An append to a full list also consumes its number: once the client has been told that nothing was appended, a
+//! delayed duplicate must not succeed.
 //!
-//! The thesis opens a session with a log entry. Here the client's first request opens it. So the store must distinguish
-//! a new session from an evicted one: if it ran the retry of an evicted session as a new one, it would append the
-//! string twice. A session's id holds `born`, an index that was committed before the session did anything. All entries
-//! of an evicted session come after its `born` and not after the store's `evicted_through`. So a session with `born >=
-//! evicted_through` was never evicted. The store refuses one with `born < evicted_through`, which may have been.
+//! # Implicit registration
+//!
+//! In the thesis, a separate log entry registers a session. Here the client's first request does, so the store must
+//! distinguish a new session from an evicted one. Otherwise it would apply an evicted session's retry a second time.
+//!
+//! For this, a session id contains `born`, an index that was committed before the session's first request. All entries
+//! of an evicted session have indexes in `born + 1..=evicted_through`. An unknown session with
+//! `born >= evicted_through` must therefore be new. One with `born < evicted_through` may have been evicted, and is
+//! rejected.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,33 +26,36 @@ use super::applied::Applied;
 use super::limits::{MAX_SESSIONS, SESSION_ANSWERS};
 use crate::types::{ClientId, EntryId, Index, Session};
 
-/// The kept state of one session.
+/// The deduplication state of one session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionState {
+    /// The sequence number of the last applied request.
     pub last_seq: u64,
-    /// The entries for the last numbers, `last_seq` at the back; at most [`SESSION_ANSWERS`].
+    /// The entries that applied the last [`SESSION_ANSWERS`] requests at most, oldest first.
     pub answers: VecDeque<EntryId>,
-    /// The indexes of those entries that appended nothing because the list was full.
+    /// The indexes of the entries in `answers` that were rejected because a size limit was reached.
     pub full: BTreeSet<Index>,
-    /// The last entry that named the session.
+    /// The index of the last entry that used the session.
     pub last_used: Index,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     pub(super) states: BTreeMap<ClientId, SessionState>,
-    /// The sessions by `last_used`: an entry names at most one session, so no two are equal.
+    /// The sessions keyed by `last_used`, for LRU eviction. The keys are unique, since an entry has at most one
+    /// session.
     pub(super) by_use: BTreeMap<Index, ClientId>,
-    /// The latest `last_used` of all evicted sessions.
+    /// The highest `last_used` of any evicted session.
     pub(super) evicted_through: Index,
 }
 
 impl Sessions {
-    /// The answer to a numbered request that must not be applied; `None`: apply it.
+    /// Checks the sequence number of the request in entry `id`, and marks its session as used. Returns `None` if the
+    /// request should be applied, and otherwise the result for the client.
     pub(super) fn refused(&mut self, id: EntryId, session: Session) -> Option<Applied> {
         let Session { client, seq } = session;
         let Some(state) = self.states.get_mut(&client) else {
-            // `born` at this entry or after it: a session of another log, or an invented one.
+            // A session with `born >= id.index` is forged, or belongs to another log.
             return if client.born < self.evicted_through || client.born >= id.index {
                 Some(Applied::Expired)
             } else if seq != 1 {
@@ -57,7 +64,7 @@ impl Sessions {
                 None
             };
         };
-        // A client that still asks is alive: a retry and a gap are a use, too.
+        // Retries and out-of-order requests also count as use, because they show that the client is alive.
         self.by_use.remove(&state.last_used);
         state.last_used = id.index;
         self.by_use.insert(id.index, client);
@@ -77,7 +84,8 @@ impl Sessions {
         }
     }
 
-    /// Notes that the session's next number came at `id`, and whether its list was full. May evict another session.
+    /// Records that entry `id` handled the session's next request, and whether it hit a size limit. Evicts the least
+    /// recently used session if there are too many.
     pub(super) fn remember(&mut self, id: EntryId, session: Session, full: bool) {
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,

@@ -1,4 +1,4 @@
-//! The text of a snapshot (§7): a whole store in lines, the same in a file and on the wire.
+//! The snapshot format (§7): a whole store as lines of text, used both on disk and on the wire.
 //!
 //! ```text
 //! snapshot 2 last=12@4 sum=0ee83617 evicted=0 clusters=1 disks=2 strings=3 keys=2 sessions=1
@@ -16,16 +16,18 @@
 //! end lines=13 crc=c693b994
 //! ```
 //!
-//! The first line says which entries are in it (everything through `last`, with the running checksum `sum` of their
-//! log), which sessions are forgotten (those not used after `evicted`), and how many items of each kind follow. They
-//! follow in this order, each kind in the order of its names. `changed` is the last entry that changed the list, `used`
-//! the index of the last entry that named the session. A session has the answers to its last numbers, `last` at the
-//! end: the entry that did what was asked, or `full=7@3`, which was refused because the list was full. The last line
-//! has the number of lines, itself included, and in `crc` the CRC-32 of all before it.
+//! - The header gives the last included entry (`last`), the log's running checksum up to that entry (`sum`), the index
+//!   up to which sessions are evicted (`evicted`), and the number of items of each kind. The items follow in the same
+//!   order, sorted within each kind.
+//! - In a `key` line, `changed` is the last entry that changed the list.
+//! - In a `session` line, `last` is the last sequence number, and `used` is the index of the last entry that used the
+//!   session. The cached results follow, oldest first. Each is the entry that applied the request, with the prefix
+//!   `full=` if a size limit rejected it.
+//! - The last line gives the number of lines, including itself, and the CRC-32 of all preceding lines.
 //!
-//! There is one way to write a store, so snapshots with the same `last` have the same bytes on all nodes. [`read`]
-//! trusts nothing: it finds every byte that [`write()`] did not write, and every missing one. Both work line by line.
-//! They hold the store and one line, never the text.
+//! The encoding is canonical, so snapshots with the same `last` are byte-identical on all nodes. [`read`] validates its
+//! input, and detects any changed, added or missing byte. Both [`read`] and [`write()`] stream line by line, and never
+//! hold the whole text in memory.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -42,21 +44,22 @@ use crate::types::{ClientId, Disk, EntryId, Identity, MAX_KEY_BYTES, MAX_TEXT_BY
 use crate::wire::MAX_LINE_BYTES;
 use crate::wire::entry::read_key;
 
-/// The version of the format, the second word of the first line.
+/// The format version, which is the second word of the header.
 const VERSION: &str = "2";
-/// At least this many bytes go into one write.
+/// Output is buffered until it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
-// The longest escape turns one byte into six; an answer is ` full=` and two numbers of 16 digits.
+// Every line must fit. Escaping expands a byte to at most six. A cached result is at most 39 bytes: ` full=` and an id
+// with two 16-digit numbers.
 const _: () = assert!(6 * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + 256 <= MAX_LINE_BYTES);
 const _: () = assert!(SESSION_ANSWERS * 39 + 256 <= MAX_LINE_BYTES);
 
-/// Why a text is no snapshot.
+/// An error in reading a snapshot.
 #[derive(Debug)]
 pub enum SnapshotError {
-    /// It could not be read at all.
+    /// The input could not be read.
     Io(io::Error),
-    /// The problem, and the number of its line, from 1.
+    /// The snapshot is malformed. `line` starts at 1, and `why` describes the problem.
     Wrong { line: u64, why: String },
 }
 
@@ -71,8 +74,8 @@ impl fmt::Display for SnapshotError {
 
 impl std::error::Error for SnapshotError {}
 
-/// Writes the store, which has applied everything through `last`. `sum` is the running checksum of the log through
-/// there. Syncs nothing.
+/// Writes a snapshot of `store`, whose last applied entry must be `last`. `sum` is the log's running checksum up to
+/// that entry. Does not sync.
 pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
     let mut writer = SnapshotWriter { out, line: String::new(), lines: 0, bytes: 0, crc: 0 };
@@ -114,10 +117,10 @@ pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io
 
 struct SnapshotWriter<'a, W> {
     out: &'a mut W,
-    /// What is not written yet: whole lines, and the beginning of one.
+    /// Buffered output, which may end in a partial line.
     line: String,
     lines: u64,
-    /// Length and CRC-32 of the written part.
+    /// The length and CRC-32 of the output flushed so far.
     bytes: u64,
     crc: u32,
 }
@@ -129,7 +132,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
         self.end_line()
     }
 
-    /// Ends the line with a string.
+    /// Appends `text` in quotes, and ends the line.
     fn end_with(&mut self, text: &str) -> io::Result<()> {
         self.line.push(' ');
         push_quoted(&mut self.line, text);
@@ -150,7 +153,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
         Ok(())
     }
 
-    /// Writes the last line; length and CRC-32 of the whole text.
+    /// Writes the last line, and returns the length and CRC-32 of the whole snapshot.
     fn end(mut self) -> io::Result<(u64, u32)> {
         self.flush()?;
         let (lines, crc) = (self.lines + 1, self.crc);
@@ -161,7 +164,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
     }
 }
 
-/// Reads what [`write()`] wrote, to the end of the input. Refuses anything else.
+/// Reads a snapshot up to the end of the input. Rejects anything that [`write()`] cannot have produced.
 pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotError> {
     let mut reader = SnapshotReader { input, line: Vec::new(), lines: 0, bytes: 0, crc: 0, crc_before: 0 };
     let header = reader.item(read_header)?;
@@ -213,15 +216,15 @@ struct SnapshotReader<'a, R> {
     input: &'a mut R,
     line: Vec<u8>,
     lines: u64,
-    /// Length and CRC-32 of the part that was read.
+    /// The length and CRC-32 of the input read so far.
     bytes: u64,
     crc: u32,
-    /// The CRC-32 of all before the last line.
+    /// The CRC-32 of the input before the current line.
     crc_before: u32,
 }
 
 impl<R: BufRead> SnapshotReader<'_, R> {
-    /// Reads one line, of one item.
+    /// Reads the next line and parses it with `parse`, which must consume all of it.
     fn item<T>(&mut self, read: impl FnOnce(&mut Tokens) -> Result<T, TextError>) -> Result<T, SnapshotError> {
         self.next_line()?;
         let text = str::from_utf8(&self.line).map_err(|error| format!("byte {} is not UTF-8", error.valid_up_to()));
@@ -232,7 +235,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         }))
     }
 
-    /// Reads the next line, without its end.
+    /// Reads the next line into `self.line`, without the newline.
     fn next_line(&mut self) -> Result<(), SnapshotError> {
         self.line.clear();
         self.lines += 1;
@@ -248,7 +251,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         }
     }
 
-    /// Adds the line number to an error.
+    /// Adds the current line number to an error.
     fn checked<T>(&self, result: Result<T, String>) -> Result<T, SnapshotError> {
         result.map_err(|why| SnapshotError::Wrong { line: self.lines, why })
     }
@@ -261,7 +264,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
     }
 }
 
-/// The first line: how many items of each kind follow.
+/// The first line of a snapshot. The fields from `clusters` on are item counts.
 struct Header {
     last: EntryId,
     sum: u32,
@@ -277,7 +280,7 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
     tokens.literal("snapshot")?;
     let version = tokens.word("the version")?;
     if version != VERSION {
-        // `disk/format.rs` upgrades what is on the disk, so a snapshot of another version comes from the leader.
+        // `disk/format.rs` upgrades local files, so a snapshot of another version must come from the leader.
         let help = match version {
             "1" => "the leader runs an older version; upgrade it",
             _ => "the leader runs a newer version; upgrade this node",

@@ -50,13 +50,13 @@ fn change(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str])
     Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
 }
 
-/// The first entry of a log.
+/// Returns the first command of a log, which sets the cluster id and registers a disk.
 fn names(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
     Command::Names(Names { cluster: Some(ClusterId(disk)), disks }.into())
 }
 
-/// The history of the example in the module's head.
+/// Returns the history behind the example in the module documentation.
 fn example() -> History {
     let client = ClientId { born: 1, nonce: 0x00c0_ffee_00c0_ffee };
     let numbered = |seq| Some(Session { client, seq });
@@ -81,7 +81,7 @@ fn example() -> History {
     history
 }
 
-/// A command as clients may send it. There are few sessions, and therefore many retries and gaps.
+/// Returns a random valid command. Uses few sessions, so that retries and gaps are frequent.
 fn any_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
     let client = ClientId { born: random.below(store.last_applied() + 1), nonce: random.below(3) };
     let client = if random.one_in(3) { client } else { ClientId { born: 0, nonce: random.below(5) } };
@@ -126,7 +126,7 @@ fn read_all(text: &[u8]) -> Result<(SnapshotMeta, Store), String> {
     read(&mut &*text).map_err(|error| error.to_string())
 }
 
-/// The text with a correct last line: the reader must find the error in it by other checks.
+/// Recomputes the last line of an edited snapshot, so that the checksum does not mask the other checks.
 fn sealed(text: &str) -> String {
     let (body, _) = text.trim_end_matches('\n').rsplit_once('\n').expect("two lines");
     let lines = body.lines().count() + 1;
@@ -155,7 +155,7 @@ fn any_store_comes_back_and_is_written_the_same() {
         let history = any_history(&mut random, entries);
         let (meta, text) = history.snapshot();
         assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
-        // The input may also come in small pieces.
+        // Reading must also work with a small buffer.
         let mut input = BufReader::with_capacity(1 + random.below(100) as usize, text.as_bytes());
         let (read_meta, read_store) = read(&mut input).unwrap_or_else(|error| panic!("round {round}: {error}"));
         assert_eq!(read_meta, meta);
@@ -164,7 +164,7 @@ fn any_store_comes_back_and_is_written_the_same() {
     }
 }
 
-/// After a snapshot the same entries have the same effect as without it, also in sessions that cross it.
+/// Entries have the same effect on a restored store as on the original, even in sessions that span the snapshot.
 #[test]
 fn a_store_goes_on_from_a_snapshot_as_if_there_were_none() {
     let mut random = Random::from_seed(12);
@@ -198,7 +198,7 @@ fn a_store_goes_on_from_a_snapshot_as_if_there_were_none() {
     assert!(seen.iter().all(|count| *count > cases(1)), "the histories are too tame: {seen:?}");
 }
 
-/// More sessions than the store keeps, and more answers.
+/// Exceeds both the session limit and the number of cached results per session.
 #[test]
 fn evicted_sessions_stay_evicted() {
     let mut history = History::default();
@@ -251,8 +251,8 @@ fn any_changed_byte_is_found() {
     }
 }
 
-/// Each store has one text: if a changed text with a corrected checksum can be read, its store is written as that same
-/// text. The test removes, doubles and replaces each letter.
+/// If an edited snapshot with a recomputed checksum is accepted, writing its store must reproduce the edited text. The
+/// test removes, duplicates and replaces each character.
 #[test]
 fn what_reads_is_written_so() {
     let (_, text) = example().snapshot();
@@ -332,7 +332,7 @@ fn what_no_entries_can_have_brought_is_refused() {
     assert!(both.contains("were both used last at 12"), "{both}");
 }
 
-/// Everything at its limit fits into a line, and one more is refused.
+/// Strings and lists at their size limits are accepted, and larger ones are rejected.
 #[test]
 fn the_longest_lines_and_lists() {
     let mut history = History::default();
@@ -368,7 +368,6 @@ fn the_longest_lines_and_lists() {
     assert!(list(17, &"x".repeat(64 * 1024)).is_err_and(|why| why.contains("1048576 bytes")));
 }
 
-/// The error says that the disk failed.
 #[test]
 fn a_failed_write_is_an_error() {
     let history = example();

@@ -1,20 +1,19 @@
-//! The strings of the lab's log: a list that only grows, and costs next to nothing to copy.
+//! The lab's log: an append-only list of strings that is cheap to clone.
 
 use std::sync::Arc;
 
 use crate::types::{EntryId, Index};
 
-/// The strings of one chunk. A copy of the list shares its chunks; the next string that is added copies only the last
-/// one.
+/// The number of strings per chunk. Clones share their chunks, so an append copies at most the last chunk.
 const CHUNK: usize = 1024;
 
-/// A string with its entry.
+/// A string, and the id of the entry that added it.
 type Item = (EntryId, Arc<str>);
 
-/// The strings in the order of their entries.
+/// The strings of the lab's log, in entry order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogStrings {
-    /// All but the last one are full, and none is empty.
+    /// Every chunk but the last is full, and none is empty.
     chunks: Vec<Arc<Vec<Item>>>,
     bytes: u64,
 }
@@ -32,6 +31,7 @@ impl LogStrings {
         self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
     }
 
+    /// Returns the total length of the strings in bytes.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -44,7 +44,7 @@ impl LogStrings {
         self.chunks.last()?.last()
     }
 
-    /// Those from this place on; places start at 0.
+    /// Iterates over the strings, starting at the zero-based `position`.
     pub fn since(&self, place: usize) -> impl Iterator<Item = &Item> {
         let chunks = self.chunks.get(place / CHUNK..).unwrap_or_default();
         chunks.iter().flat_map(|chunk| chunk.iter()).skip(place % CHUNK)
@@ -54,14 +54,14 @@ impl LogStrings {
         self.since(0)
     }
 
-    /// Does this list go on from `earlier`? Once the logs of two nodes differ, they do not become equal again, so the
-    /// last strings of the earlier list are enough.
+    /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`,
+    /// because logs that have diverged never match again.
     pub(super) fn goes_on_from(&self, earlier: &LogStrings) -> bool {
         let recent = earlier.len().saturating_sub(CHUNK);
         self.since(recent).take(earlier.len() - recent).eq(earlier.since(recent))
     }
 
-    /// The place of the first string of this entry or a later one.
+    /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
     pub fn place_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
         let before = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn chunks_are_one_list_and_a_copy_stays_as_it_was() {
         let (mut strings, mut all, mut copies) = (LogStrings::default(), Vec::new(), Vec::new());
-        // Each entry brings three strings, and every second index none.
+        // Entries with odd indexes add three strings each, and the others add none.
         for at in 0..2 * CHUNK as u64 + 10 {
             let string: Item = (EntryId::new(at / 3 * 2 + 1, 1), at.to_string().into());
             if at as usize % CHUNK < 2 || at as usize % CHUNK > CHUNK - 2 {

@@ -3,14 +3,14 @@ use super::pages::{KeysPage, LogPage};
 use super::*;
 use crate::types::{ClusterId, Disk, DiskId, MAX_TEXT_BYTES, MAX_VALUES, Names, NodeId};
 
-/// A store and the place of the next entry.
+/// A store with helpers that apply commands at consecutive indexes.
 #[derive(Default)]
 struct Fixture {
     store: Store,
 }
 
 impl Fixture {
-    /// A store whose log has named the cluster.
+    /// Returns a store with a cluster id, which enables the store-wide limits.
     fn named() -> Fixture {
         let mut fixture = Fixture::default();
         fixture.name_cluster();
@@ -51,21 +51,21 @@ impl Fixture {
         })
     }
 
-    /// Puts an empty list under each of the keys 0, 1, 2 …, with zeros before them up to this width.
+    /// Puts an empty list under each of the keys 0, 1, 2 …, zero-padded to `width`.
     fn put_keys(&mut self, keys: usize, width: usize) {
         for key in 0..keys {
             assert!(matches!(self.write(WriteKind::Put, &format!("{key:0width$}"), &[]), Applied::Ok(_)), "{key}");
         }
     }
 
-    /// The whole list of a key, and the last entry that changed it.
+    /// Returns the whole list of a key, and the index of the last entry that changed it.
     fn list(&self, key: &str) -> Option<(Vec<String>, Index)> {
         let page = self.store.get(key, 1, usize::MAX, usize::MAX)?;
         assert_eq!((page.total, page.next), (page.values.len() as u64, page.total + 1));
         Some((page.values.iter().map(|value| value.to_string()).collect(), page.changed.index))
     }
 
-    /// A session as a node makes it: born at the last applied index.
+    /// Returns a session id as a node would issue it, with `born` set to the last applied index.
     fn born(&self, nonce: u64) -> ClientId {
         ClientId { born: self.store.last_applied(), nonce }
     }
@@ -82,7 +82,7 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     for client in &clients {
         fixture.append(*client, 1);
     }
-    // A retry and a gap keep the first two alive; so the third is the oldest.
+    // A retry and a gap refresh the first two sessions, so the third is the least recently used.
     fixture.append(clients[0], 1);
     fixture.append(clients[1], 9);
     let third_used = 3;
@@ -93,11 +93,11 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     assert!(matches!(fixture.append(clients[1], 2), Applied::Ok(_)));
     assert_eq!(fixture.append(clients[2], 2), Applied::Expired);
     assert!(matches!(fixture.append(clients[3], 2), Applied::Ok(_)));
-    // Born exactly where the evicted one was last used: it can only be new.
+    // A session with `born == evicted_through` cannot have been evicted, so it is accepted as new.
     assert!(matches!(fixture.append(ClientId { born: third_used, nonce: 5 }, 1), Applied::Ok(_)));
 }
 
-/// How many of these entries fit one page: at least one, and none in part.
+/// Returns how many whole entries fit on one page. The first entry always fits.
 fn fitting(entries: &[&[&str]], max_count: usize, max_bytes: usize) -> usize {
     let fits = |number: &usize| {
         let texts = entries[..*number].concat();
@@ -121,7 +121,7 @@ fn a_page_of_any_size_has_what_fits_and_leads_to_the_next() {
             let page = fixture.store.strings_from(from as u64 + 1, count, bytes);
             let end = from + fitting(&entries[from..], count, bytes);
             let texts: Vec<&str> = page.strings.iter().map(|(_, text)| &**text).collect();
-            // After the last string comes the entry of the other key.
+            // The last page also skips the entry that wrote the other key.
             let next = if end == entries.len() { end + 2 } else { end + 1 };
             assert_eq!((texts, page.next), (entries[from..end].concat(), next as u64), "{from} {count} {bytes}");
         }
@@ -172,7 +172,7 @@ fn put_replaces_and_append_adds_or_puts() {
     assert_eq!((fixture.store.keys_len(), fixture.store.strings().len()), (2, 0));
 }
 
-/// `append-to "log"` and the lab's `append` are one list, which nothing replaces.
+/// `append-to "log"` and `append` write to the same list, which cannot be replaced.
 #[test]
 fn the_labs_log_is_the_list_of_one_key() {
     let mut fixture = Fixture::default();
@@ -269,7 +269,7 @@ fn the_number_of_keys_has_a_bound() {
     assert!(matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_)), "a key that is there goes on");
 }
 
-/// Format 1 had no limits on all lists together, and no entry that names the cluster.
+/// Format 1 had neither store-wide limits nor an entry that sets the cluster id.
 #[test]
 #[ignore = "long"]
 fn what_was_accepted_without_a_limit_stays() {
@@ -293,7 +293,7 @@ fn what_was_accepted_without_a_limit_stays() {
     assert!(!is_full(fixture.write(WriteKind::Put, &known, &[])));
 }
 
-/// Once a client has heard that nothing was appended, a late copy of the request must not append it.
+/// Once the client has been told that nothing was appended, a delayed duplicate must not succeed.
 #[test]
 fn a_refusal_of_a_full_list_uses_its_number_up() {
     let mut fixture = Fixture::default();
