@@ -26,13 +26,13 @@ impl Raft {
     pub fn seal_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
-        let due = files.are_long(snapshot_bytes, self.released - base, last - base, self.is_sending_snapshot());
+        let due = files.are_long(snapshot_bytes, self.last_applied - base, last - base, self.is_sending_snapshot());
         self.may_seal().filter(|_| due)
     }
 
     /// May a new log file begin now? Yes, if an applied entry is in no snapshot.
     pub(crate) fn may_seal(&self) -> Option<Index> {
-        Some(self.released).filter(|applied| *applied > self.log.base().index)
+        Some(self.last_applied).filter(|applied| *applied > self.log.base().index)
     }
 
     /// The snapshot that replaces the beginning of the log.

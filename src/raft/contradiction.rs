@@ -9,12 +9,49 @@
 //! log through `prev`. If the follower's snapshot has replaced that part of its log, it asks the leader to go on where
 //! the snapshot ends. A follower that finds a contradiction keeps its log, prints one ERROR line, and takes no entries.
 
+use super::ready::AppendEntries;
 use super::state::{Raft, State};
 use crate::types::message::{Body, Conflict};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Index, NodeId};
 
 impl Raft {
+    /// Compares the leader's log with this one, before Figure 2's steps. Returns the request without the entries that
+    /// the snapshot covers, or `None` if the request must not be processed.
+    pub(super) fn check_for_divergence(&mut self, leader: NodeId, mut request: AppendEntries) -> Option<AppendEntries> {
+        let last_index = request.last_index();
+        request.checksum.take_if(|_| !self.config.rules.compares_contents());
+        if request.prev.term == 0 && request.prev.index > 0 {
+            self.on_no_entry(leader, request.prev.index);
+            return None;
+        }
+        if request.checksum.is_some() && (1..self.log.base().index).contains(&last_index) {
+            self.ask_from_snapshot(leader, request.prev, request.round);
+            return None;
+        }
+        self.skip_compacted_entries(&mut request);
+        let prev = request.prev;
+        let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
+        if !prev_matches && prev.index > self.known_committed() {
+            // An ordinary inconsistency, which step 2 rejects.
+            return Some(request);
+        }
+        if let Some(entry) = if prev_matches { self.contradicts(&request) } else { Some(prev) } {
+            self.refuse_log(leader, entry, &self.difference(entry));
+            return None;
+        }
+        if !self.validate_entries(leader, prev, &request.entries) {
+            return None;
+        }
+        self.contradiction.take_if(|index| request.checksum.is_some() && *index <= last_index);
+        Some(request)
+    }
+
+    /// A node that becomes leader no longer has another leader's log to refuse.
+    pub(super) fn clear_divergence(&mut self) {
+        self.contradiction = None;
+    }
+
     /// The leader's `prev` is in this node's snapshot, where nothing can be compared but the end.
     pub(super) fn ask_from_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         let conflict = Conflict::Lacks(self.log.base().index + 1);
@@ -38,8 +75,10 @@ impl Raft {
 
     /// The first of the leader's entries, `prev` included, that contradicts this node's log: another one is committed
     /// in its place, or this node has another one with the same id. `prev` is in this node's log.
-    pub(super) fn contradicts(&self, (prev, sum): (EntryId, Option<u32>), entries: &[Entry]) -> Option<EntryId> {
-        if self.log.id(prev.index) == Some(prev) && sum.is_some_and(|sum| sum != self.log.sum(prev.index)) {
+    fn contradicts(&self, request: &AppendEntries) -> Option<EntryId> {
+        let prev = request.prev;
+        if self.log.id(prev.index) == Some(prev) && request.checksum.is_some_and(|sum| sum != self.log.sum(prev.index))
+        {
             return Some(prev);
         }
         let compares = self.config.rules.compares_contents();
@@ -48,11 +87,11 @@ impl Raft {
             Some(mine) => mine.id.index <= self.known_committed(),
             None => false,
         };
-        entries.iter().find(differs).map(|entry| entry.id)
+        request.entries.iter().find(differs).map(|entry| entry.id)
     }
 
     /// The leader has no entry where this node's snapshot ends, or did end when this node asked.
-    pub(super) fn on_no_entry(&mut self, leader: NodeId, index: Index) {
+    fn on_no_entry(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
             let theirs = EntryId::new(index, 0);
             self.refuse_log(leader, theirs, &self.difference(theirs));

@@ -1,203 +1,180 @@
-//! Leader election (§5.2, §5.4.1), with pre-vote and check-quorum (thesis §9.6, §6.2).
-
-use std::time::Duration;
+//! Leader election (§5.2, §5.4.1): the RequestVote RPC, and the rules for terms, followers and candidates.
+//!
+//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The state is in `state.rs`, and
+//! `self.config.rules` are the conditions in `rules.rs`. `report…` methods only print a log line. You can skip the
+//! calls that are marked "Extension": they are not in the paper.
 
 use super::leader::Leader;
-use super::ready::{ElectionTimer, HeartbeatTimer};
+use super::ready::HeartbeatTimer;
 use super::state::{Raft, State, Tally};
 use crate::event::{Fact, Reason, Source};
-use crate::types::message::Body;
+use crate::types::message::{Body, Message};
 use crate::types::{Command, DiskId, EntryId, MAX_NUMBER, NodeId, Role, Term};
 
+// Figure 2: RequestVote RPC, receiver implementation.
 impl Raft {
-    /// The deadline has passed without a heartbeat or a majority, or (as leader) without enough answers.
+    /// `last_log` is lastLogIndex and lastLogTerm. The reply is sent only after the vote is on disk.
+    pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
+        // 1. "Reply false if term < currentTerm": `check_term` below has done this.
+        let term = self.current_term();
+        // Extension (`trust.rs`): a node that has lost data may have to deny its vote.
+        let eligible = self.check_vote_after_data_loss(term, last_log, disk);
+
+        // 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
+        //    grant vote."
+        let vote = match self.voted_for() {
+            None => eligible.and_then(|()| self.check_up_to_date(last_log)),
+            // A repeated request: the log was checked for the first one.
+            voted_for if self.config.rules.may_vote(voted_for, candidate) => Ok(()),
+            Some(node) if node == self.config.id => Err(Reason::VotedForItself { node }),
+            Some(other) => Err(Reason::Voted { candidate: other }),
+        };
+        self.send(candidate, Body::RequestVoteReply { granted: vote.is_ok() });
+        if let Err(why) = vote {
+            self.report(Fact::Denied { pre: false, to: candidate, why });
+        } else if self.voted_for().is_none() {
+            self.set_term_and_vote(term, Some(candidate));
+            self.report(Fact::Granted { pre: false, to: candidate, term });
+            self.reset_election_timer();
+        }
+    }
+
+    /// The election restriction (§5.4.1).
+    pub(super) fn check_up_to_date(&self, candidate: EntryId) -> Result<(), Reason> {
+        let mine = self.log.last();
+        match self.config.rules.up_to_date(candidate, mine) {
+            true => Ok(()),
+            false => Err(Reason::ShorterLog { its: candidate, mine }),
+        }
+    }
+}
+
+// Figure 2: rules for all servers. The first rule, which applies committed entries, is in `replication.rs`.
+impl Raft {
+    /// Compares the terms, before any message is handled (§5.1). Returns false if the message is stale.
+    pub(super) fn check_term(&mut self, from: NodeId, message: &Message) -> bool {
+        // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower."
+        if message.term > self.current_term() {
+            let (old_term, why) = (self.current_term(), self.newer_term_reason(from, message));
+            self.report_appended();
+            self.set_term_and_vote(message.term, None);
+            self.become_follower(None, why.clone());
+            self.report(Fact::Term { from: old_term, why });
+        }
+        // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale reply is dropped.
+        let is_stale = self.config.rules.is_stale(message, self.current_term());
+        if is_stale && let Some(reply) = self.config.rules.answer_to_stale(&message.body) {
+            self.report_stale_vote_request(from, message);
+            self.send(from, reply);
+        }
+        !is_stale
+    }
+}
+
+// Figure 2: rules for followers. `receive` in `mod.rs` calls the handlers that "respond to RPCs".
+impl Raft {
+    /// "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to
+    /// candidate: convert to candidate." `accept_leader` and `on_request_vote` reset the timer in those two cases.
+    ///
+    /// This is also the last rule for candidates: "If election timeout elapses: start new election."
     pub(super) fn election_timeout(&mut self) {
-        if let State::Leader(_) = self.state {
+        // Extension (`pre_vote.rs`): a leader uses the timer to check that it still reaches a majority.
+        if self.role() == Role::Leader {
             return self.check_quorum();
         }
-        // COMMIT lines that wait for a later step must not appear under the next leadership.
+        // Print pending COMMIT lines now, while they still belong to the old term.
         self.report_committed(self.commit_index());
-        if self.missing_entry().is_some() {
-            return self.announce_last_entry();
+        // Extension (`trust.rs`).
+        if self.has_lost_data() {
+            return self.wait_for_recovery();
         }
-        if self.may_vote_in(self.current_term() + 1).is_err() {
-            // This node may not stand for election. But it no longer hears its leader, so it stops sending clients
-            // there.
-            if let State::Follower { leader } = &mut self.state {
-                *leader = None;
-            }
-            return self.reset_election_timer();
-        }
-        let why = match &self.state {
-            State::PreCandidate(tally) | State::Candidate(tally) => {
-                Reason::NoMajority { since: self.since(tally.began) }
-            }
-            _ => Reason::NoHeartbeat { quiet: self.since(self.last_contact) },
-        };
+        let why = self.timeout_reason();
+        // Extension (`pre_vote.rs`): a successful pre-vote calls `start_election`.
         if self.config.pre_vote { self.start_pre_vote(why) } else { self.start_election(why) }
     }
+}
 
-    /// Would a majority vote for this node? It asks before it touches its term. So a node that cannot win does not
-    /// depose a leader that others hear (thesis §9.6).
-    fn start_pre_vote(&mut self, why: Reason) {
-        self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), why);
-        self.reset_election_timer();
-        self.ask_for_votes(self.current_term() + 1, |last, voter| Body::PreVote { last, voter });
-        self.count_votes();
-    }
-
-    /// A new term, a vote for itself, and a request to all others (§5.2).
-    fn start_election(&mut self, why: Reason) {
-        if self.current_term() >= MAX_NUMBER {
-            return self
-                .error(format!("t{} is the highest possible term; help: start a new cluster", self.current_term()));
+// Figure 2: rules for candidates.
+impl Raft {
+    /// "On conversion to candidate, start election."
+    pub(super) fn start_election(&mut self, why: Reason) {
+        let term = self.current_term();
+        if term >= MAX_NUMBER {
+            return self.error(format!("t{term} is the highest possible term; help: start a new cluster"));
         }
-        self.set_term_and_vote(self.current_term() + 1, Some(self.config.id));
+        // "Increment currentTerm." "Vote for self."
+        self.set_term_and_vote(term + 1, Some(self.config.id));
         self.change_role(State::Candidate(Tally::new(self.config.id, self.now)), why);
         self.report(Fact::VotedForItself { votes: 1, size: self.config.size });
+        // "Reset election timer."
         self.reset_election_timer();
-        self.ask_for_votes(self.current_term(), |last, voter| Body::RequestVote { last, voter });
-        self.count_votes();
+        // "Send RequestVote RPCs to all other servers."
+        self.request_votes(term + 1, |last, voter| Body::RequestVote { last, voter });
+        // In a cluster of one node, its own vote is a majority.
+        self.become_leader_if_elected();
     }
 
-    fn ask_for_votes(&mut self, term: Term, request: fn(EntryId, Option<DiskId>) -> Body) {
+    pub(super) fn request_votes(&mut self, term: Term, request: fn(EntryId, Option<DiskId>) -> Body) {
         for peer in self.peers() {
+            // Extension (`trust.rs`): the request names the disk with which the peer was readmitted.
             self.send(peer, request(self.log.last(), self.trust.readmitted_with(peer, term)));
         }
     }
 
-    /// A majority of votes wins the round.
-    fn count_votes(&mut self) {
-        let (State::PreCandidate(tally) | State::Candidate(tally)) = &self.state else { return };
+    pub(super) fn on_request_vote_reply(&mut self, voter: NodeId, granted: bool) {
+        // Extension (`trust.rs`): the vote of a node that has lost its disk may not count.
+        let counts = self.trust.vote_counts(voter, self.current_term());
+        let State::Candidate(tally) = &mut self.state else { return };
+        // A vote is final. A later denial is a delayed or duplicated reply to a request of an older term.
+        if counts && tally.ballots.get(&voter) != Some(&true) && tally.record(voter, granted) {
+            self.report_vote_reply(voter, granted);
+            self.become_leader_if_elected();
+        }
+    }
+
+    /// "If votes received from majority of servers: become leader."
+    fn become_leader_if_elected(&mut self) {
+        let State::Candidate(tally) = &self.state else { return };
         let (votes, size) = (tally.votes(), self.config.size);
-        if !self.config.rules.wins(votes, size as usize) {
-            return;
-        }
-        match self.role() {
-            Role::PreCandidate => self.start_election(Reason::PreVotes { votes, size }),
-            _ => self.become_leader(Reason::Votes { votes, size }),
+        if self.config.rules.wins(votes, size as usize) {
+            self.become_leader(Reason::Votes { votes, size });
         }
     }
 
+    /// "If AppendEntries RPC received from new leader: convert to follower." A follower also learns its leader here.
+    /// Returns false if this term already has another leader, which Raft rules out (§5.2).
+    pub(super) fn accept_leader(&mut self, from: NodeId) -> bool {
+        let term = self.current_term();
+        match self.leader() {
+            None => self.become_follower(Some(from), Reason::Leads { leader: from, term }),
+            Some(leader) if leader == from => {}
+            Some(leader) => {
+                let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
+                self.error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
+                return false;
+            }
+        }
+        self.last_contact = self.now;
+        self.reset_election_timer();
+        true
+    }
+}
+
+// Figure 2: the first rule for leaders. The others are in `replication.rs`.
+impl Raft {
+    /// "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server; repeat during idle periods."
     fn become_leader(&mut self, why: Reason) {
-        let leader = Leader::new(self.peers(), self.log.last().index, self.now);
+        // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0.
+        let leader = Leader::new(self.peers(), self.log.last().index + 1, self.now);
         self.change_role(State::Leader(leader), why);
-        self.contradiction = None;
+        self.heartbeat_due();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
-        // Without check-quorum this timer fires once, and `check_quorum` ignores it.
+        // Extensions (`pre_vote.rs`, `contradiction.rs`).
         self.arm_check_quorum(self.config.election_timeout.0);
-        self.open_term();
-    }
-
-    /// A leader begins its term with an entry: a no-op, or the one that names disks. Once that entry is committed, all
-    /// earlier ones are too (§5.4.2, §8).
-    fn open_term(&mut self) {
+        self.clear_divergence();
+        // A new leader appends a no-op, so the first heartbeat is not empty here. Committing it commits all earlier
+        // entries (§5.4.2, §8). Extension (`trust.rs`): an entry that registers disks can replace the no-op.
         let command = self.names().unwrap_or(Command::Noop);
         self.append_own(command, Source::OpensTerm);
-    }
-
-    /// No majority has answered this leader for the lower bound of the election timeout. Another leader may have
-    /// replaced it, so it stops leading (thesis §6.2).
-    fn check_quorum(&mut self) {
-        let (State::Leader(leader), true) = (&self.state, self.has_check_quorum()) else { return };
-        let quiet = self.now.saturating_sub(leader.majority_ack(self.now));
-        match self.config.rules.may_lead_for(quiet, self.config.election_timeout.0) {
-            Some(wait) => self.arm_check_quorum(wait),
-            None => self.become_follower(None, Reason::NoAnswers { quiet }),
-        }
-    }
-
-    /// One setting switches pre-vote and check-quorum: one of the two alone livelocks.
-    fn has_check_quorum(&self) -> bool {
-        self.config.pre_vote
-    }
-
-    /// On a leader, the election timer watches the majority's answers.
-    fn arm_check_quorum(&mut self, wait: Duration) {
-        self.ready.election_timer = Some(ElectionTimer { min: wait, max: wait });
-    }
-
-    /// Another node asks for a pre-vote (thesis §9.6).
-    pub(super) fn on_pre_vote(&mut self, from: NodeId, last: EntryId, voter: Option<DiskId>) {
-        let (term, quiet) = (self.current_term() + 1, self.since(self.last_contact));
-        let heard_lately = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
-        let vote = match self.state {
-            State::Leader(_) => Err(Reason::Leads { leader: self.config.id, term: self.current_term() }),
-            State::Follower { leader: Some(leader) } if heard_lately => Err(Reason::HeardLeader { leader, quiet }),
-            _ => self.vote_for_log(last, term, voter),
-        };
-        self.send(from, Body::PreVoteReply { granted: vote.is_ok() });
-        self.report(match vote {
-            Ok(()) => Fact::Granted { pre: true, to: from, term },
-            Err(why) => Fact::Denied { pre: true, to: from, why },
-        });
-    }
-
-    /// RequestVote (§5.2, §5.4.1): one vote in a term, and only for a log that is at least as up-to-date.
-    /// `send` gathers the reply: it leaves once the vote is on disk (see [`Ready`](super::ready::Ready)).
-    pub(super) fn on_request_vote(&mut self, from: NodeId, last: EntryId, voter: Option<DiskId>) {
-        let term = self.current_term();
-        let vote = match self.voted_for() {
-            None => self.vote_for_log(last, term, voter),
-            Some(_) if self.config.rules.may_vote(self.voted_for(), from) => Ok(()),
-            Some(node) if node == self.config.id => Err(Reason::VotedForItself { node }),
-            Some(candidate) => Err(Reason::Voted { candidate }),
-        };
-        let granted = vote.is_ok();
-        if let Err(why) = vote {
-            self.report(Fact::Denied { pre: false, to: from, why });
-        } else if self.voted_for().is_none() {
-            self.set_term_and_vote(term, Some(from));
-            self.report(Fact::Granted { pre: false, to: from, term });
-            self.reset_election_timer();
-        }
-        self.send(from, Body::RequestVoteReply { granted });
-    }
-
-    /// A vote in `term` for a candidate whose log ends at `last`, or why not. `voter` is the disk with which, as the
-    /// candidate knows, this node was readmitted: this node may not know that yet. `None`: the candidate knows of no
-    /// readmission.
-    fn vote_for_log(&self, last: EntryId, term: Term, voter: Option<DiskId>) -> Result<(), Reason> {
-        if voter != Some(self.config.disk) {
-            self.may_vote_in(term)?;
-        }
-        self.check_against_missing_entry(last)?;
-        let mine = self.log.last();
-        if self.config.rules.up_to_date(last, mine) { Ok(()) } else { Err(Reason::ShorterLog { its: last, mine }) }
-    }
-
-    /// A node refused the pre-vote. It may soon stop hearing its leader, or its answer brought the newer term that the
-    /// next round needs. So ask again within a heartbeat, not after a whole timeout.
-    pub(super) fn ask_again_soon(&mut self) {
-        let max = self.config.heartbeat_interval;
-        self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });
-    }
-
-    pub(super) fn on_vote_reply(&mut self, from: NodeId, granted: bool, pre: bool) {
-        if !pre && !self.trust.vote_counts(from, self.current_term()) {
-            return;
-        }
-        let tally = match &mut self.state {
-            State::PreCandidate(tally) if pre => tally,
-            State::Candidate(tally) if !pre => tally,
-            _ => return,
-        };
-        // A vote is never taken back. A later refusal answers a request of an older term, or the network doubled it.
-        if !pre && !granted && tally.ballots.get(&from) == Some(&true) {
-            return;
-        }
-        let first_refusal = !granted && tally.ballots.values().all(|granted| *granted);
-        if tally.ballots.insert(from, granted) == Some(granted) {
-            return;
-        }
-        let (votes, size) = (tally.votes(), self.config.size);
-        self.report(match granted {
-            true => Fact::Received { pre, from, votes, size },
-            false => Fact::Refused { pre, by: from, votes, size },
-        });
-        if pre && first_refusal {
-            self.ask_again_soon();
-        }
-        self.count_votes();
     }
 }

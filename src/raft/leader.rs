@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::progress::Progress;
 use super::rules::majority_reached;
+use crate::event::PeerState;
 use crate::types::{Index, NodeId, Token};
 
 /// How many client entries, and bytes of memory in them, may wait to be committed before a leader says "busy".
@@ -18,8 +19,6 @@ pub struct Leader {
     pub waiting: VecDeque<(Index, Token)>,
     /// What the waiting entries take in memory.
     waiting_bytes: usize,
-    /// The first client entry of this step; the step logs it at its end.
-    pub appended_from: Option<Index>,
     /// This step ends with a heartbeat.
     pub owes_heartbeat: bool,
     /// This step begins a new round: it sends an AppendEntries to every follower. An answer to it proves that the
@@ -32,14 +31,12 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// A new leader first sends a heartbeat, to say that it leads (§5.2).
-    pub fn new(peers: Vec<NodeId>, last: Index, now: Duration) -> Leader {
+    pub fn new(peers: Vec<NodeId>, next_index: Index, now: Duration) -> Leader {
         Leader {
-            progress: peers.into_iter().map(|peer| (peer, Progress::new(last, now))).collect(),
+            progress: peers.into_iter().map(|peer| (peer, Progress::new(next_index, now))).collect(),
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            appended_from: None,
-            owes_heartbeat: true,
+            owes_heartbeat: false,
             asks: false,
             round: 0,
             reads: VecDeque::new(),
@@ -49,6 +46,21 @@ impl Leader {
     /// `next_index` and `match_index` of each follower.
     pub fn indexes(&self) -> Vec<(NodeId, Index, Index)> {
         self.progress.iter().map(|(peer, progress)| (*peer, progress.next_index, progress.match_index)).collect()
+    }
+
+    /// The followers whose connection is not known to be down.
+    pub fn reachable_followers(
+        &mut self,
+        links: &BTreeMap<NodeId, PeerState>,
+    ) -> impl Iterator<Item = (NodeId, &mut Progress)> {
+        let followers = self.progress.iter_mut().map(|(peer, progress)| (*peer, progress));
+        followers.filter(|(peer, _)| links.get(peer).is_none_or(|link| *link == PeerState::Connected))
+    }
+
+    /// Returns true if a new round has started.
+    pub fn start_round_if_needed(&mut self) -> bool {
+        self.round += u64::from(self.asks);
+        std::mem::take(&mut self.asks)
     }
 
     /// What a majority has reached, if the leader itself is at `own`.
@@ -68,7 +80,6 @@ impl Leader {
         }
         self.waiting_bytes += bytes;
         self.waiting.push_back((index, token));
-        self.appended_from.get_or_insert(index);
         true
     }
 

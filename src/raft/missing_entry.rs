@@ -47,7 +47,6 @@ impl Raft {
     /// PreVote. It stays a follower, which ignores the replies.
     pub(super) fn announce_last_entry(&mut self) {
         self.state = State::Follower { leader: None };
-        self.reset_election_timer();
         for peer in self.peers() {
             self.send(peer, Body::PreVote { last: self.log.last(), voter: None });
         }

@@ -84,14 +84,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// A new leader guesses that the follower has everything (Figure 2: `next_index` starts at the leader's last index
-    /// + 1).
-    pub fn new(last: Index, now: Duration) -> Progress {
+    pub fn new(next_index: Index, now: Duration) -> Progress {
         Progress {
             match_index: 0,
             acknowledged: 0,
             acknowledged_in: 0,
-            next_index: last + 1,
+            next_index,
             last_ack: now,
             round: 0,
             commit_sent: 0,
@@ -109,6 +107,15 @@ impl Progress {
         self.mode = Mode::Probe { asked: false };
         self.commit_sent = 0;
         self.flow.forget();
+    }
+
+    /// Retries at `next_index`, after the follower has rejected the entry at index `rejected`. Switches to the snapshot
+    /// if the log has no earlier entry (§7).
+    pub fn decrement_next_index(&mut self, next_index: Index, rejected: Index, log: &Log) {
+        match rejected > log.base().index {
+            true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, rejected)),
+            false => self.needs_snapshot(),
+        }
     }
 
     /// The log no longer holds what the follower needs, so the follower gets the snapshot.
@@ -143,23 +150,21 @@ impl Progress {
         self.receiving = true;
     }
 
-    /// The follower has everything through `index`. `round` is the leader's last one.
-    pub fn matched(&mut self, index: Index, round: u64) {
+    /// Updates the mode and the flow control after the follower has acknowledged `index`. Call it after updating
+    /// `match_index`. `round` is the leader's current round.
+    pub fn update_flow(&mut self, old_match_index: Index, index: Index, round: u64) {
         if index > self.acknowledged {
             (self.acknowledged, self.acknowledged_in) = (index, round);
         }
-        if index > self.match_index {
+        if index > old_match_index {
             self.flow.carried();
-            self.match_index = index;
         }
-        // An answer to an older message says nothing about what the leader asks now.
-        if !matches!(self.mode, Mode::Pipeline) && self.match_index + 1 < self.next_index {
-            return;
+        // A reply to an earlier request does not end a probe or a snapshot transfer.
+        if matches!(self.mode, Mode::Pipeline) || self.match_index + 1 == self.next_index {
+            self.mode = Mode::Pipeline;
+            self.flow.matched(self.match_index);
+            self.transfer = None;
         }
-        self.mode = Mode::Pipeline;
-        self.flow.matched(self.match_index);
-        self.transfer = None;
-        self.next_index = self.next_index.max(self.match_index + 1);
     }
 
     pub fn needs_pieces(&self) -> bool {
@@ -303,7 +308,7 @@ mod tests {
             assert_eq!(written.apply(Record::Entry(entry)), Ok(()));
         }
         let log = Log::recover(&mut written);
-        let mut progress = Progress::new(0, Duration::ZERO);
+        let mut progress = Progress::new(1, Duration::ZERO);
         let urgency = Urgency { heartbeat: true, sends_commit: true, asks: false, round: 0 };
         for _ in 0..40 {
             progress.heartbeat();
@@ -314,7 +319,12 @@ mod tests {
             };
             match entries.iter().map(|entry| entry.command.wire_bytes()).sum::<usize>() {
                 20_481.. => progress.reconnected(&log),
-                _ => progress.matched(prev.index + entries.len() as Index, 0),
+                _ => {
+                    let index = prev.index + entries.len() as Index;
+                    let old_match_index = std::mem::replace(&mut progress.match_index, index);
+                    progress.next_index = progress.next_index.max(index + 1);
+                    progress.update_flow(old_match_index, index, 0);
+                }
             }
             if progress.match_index == 0 && progress.next_index > 1 {
                 progress.probe(1);
@@ -329,7 +339,7 @@ mod tests {
     fn a_slow_follower_gets_a_whole_snapshot() {
         let last = EntryId::new(9, 1);
         let meta = SnapshotMeta { last, sum: 0, bytes: 1_000_000, crc: 7 };
-        let (mut progress, window) = (Progress::new(9, Duration::ZERO), Window::default());
+        let (mut progress, window) = (Progress::new(10, Duration::ZERO), Window::default());
         progress.needs_snapshot();
         // Pieces under way, oldest first: where each begins and ends, and how many of its bytes the follower still has
         // to take.

@@ -29,7 +29,7 @@ impl Raft {
     /// Releases the reads whose round a majority has answered. A read sees all that is committed, so this waits until
     /// it is applied.
     pub(super) fn confirm_reads(&mut self) {
-        if self.released < self.commit_index() {
+        if self.last_applied < self.commit_index() {
             return;
         }
         let (term, last_committed) = (self.current_term(), self.log.id(self.commit_index()));

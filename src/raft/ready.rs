@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::log::Log;
 use crate::event::{Event, PeerState, Reason};
 use crate::types::message::{Message, SendChunk, StoreChunk};
-use crate::types::{Command, Entry, EntryId, Hello, Identity, NodeId, Record, SnapshotMeta, Term, Token};
+use crate::types::{Command, Entry, EntryId, Hello, Identity, Index, NodeId, Record, SnapshotMeta, Term, Token};
 
 /// Something that happened outside. [`Raft::step`](super::Raft::step) takes a batch of these. It looks at timers last,
 /// whatever their place in the batch.
@@ -50,6 +50,24 @@ pub enum Input {
     HeartbeatDue,
     /// The election timer's deadline has passed.
     ElectionTimeout,
+}
+
+/// The arguments of an AppendEntries RPC (Figure 2), without term and leaderId.
+pub(super) struct AppendEntries {
+    /// prevLogIndex and prevLogTerm.
+    pub prev: EntryId,
+    pub entries: Vec<Entry>,
+    pub leader_commit: Index,
+    /// Extension (`reads.rs`): the reply repeats this number.
+    pub round: u64,
+    /// Extension (`contradiction.rs`): the checksum of the leader's log up to `prev`.
+    pub checksum: Option<u32>,
+}
+
+impl AppendEntries {
+    pub fn last_index(&self) -> Index {
+        self.prev.index + self.entries.len() as Index
+    }
 }
 
 /// The algorithm's own answer to a client's request; the store gives the other answers.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::ready::Ready;
 use super::state::{Raft, State};
-use crate::event::{Event, Fact, Source, Span};
-use crate::types::Index;
-use crate::types::message::Body;
+use crate::event::{Event, Fact, Reason, Source, Span};
+use crate::types::message::{Body, Message};
+use crate::types::{EntryId, Index, NodeId, Role};
 
 impl Raft {
     pub(super) fn report(&mut self, fact: Fact) {
@@ -25,24 +25,72 @@ impl Raft {
 
     /// Logs an error that may repeat: the first time, then at growing intervals with a count.
     pub(super) fn complain(&mut self, text: &str) {
-        if let Some(text) = self.complaints.say(self.now, text, text) {
+        if let Some(text) = self.output.complaints.say(self.now, text, text) {
             self.error(text);
         }
     }
 
-    /// How much later than the sender of this message this node would have started an election. `None` unless a
-    /// candidate asks a follower for its vote, and the deadline is still the one from before this step.
-    pub(super) fn timer_left(&self, message: &Body) -> Option<Duration> {
-        let is_voter = matches!((&self.state, message), (State::Follower { .. }, Body::RequestVote { .. }));
-        let deadline = self.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none())?;
-        Some(deadline.saturating_sub(self.now))
+    /// Explains why the election timer has fired.
+    pub(super) fn timeout_reason(&self) -> Reason {
+        match &self.state {
+            State::PreCandidate(tally) | State::Candidate(tally) => {
+                Reason::NoMajority { since: self.since(tally.began) }
+            }
+            _ => Reason::NoHeartbeat { quiet: self.since(self.last_contact) },
+        }
     }
 
-    /// Logs the client entries of this step, before anything that follows from them.
+    /// Explains why this node adopts the term of `message`. A follower that is asked for its vote adds the time left on
+    /// its own election timer, unless this step has reset that timer.
+    pub(super) fn newer_term_reason(&self, from: NodeId, message: &Message) -> Reason {
+        let is_voter = matches!((&self.state, &message.body), (State::Follower { .. }, Body::RequestVote { .. }));
+        let deadline = self.output.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none());
+        let timer_left = deadline.map(|deadline| deadline.saturating_sub(self.now));
+        Reason::IsAt { node: from, term: message.term, timer_left }
+    }
+
+    pub(super) fn report_stale_vote_request(&mut self, from: NodeId, message: &Message) {
+        if let Body::PreVote { .. } | Body::RequestVote { .. } = message.body {
+            let pre = matches!(message.body, Body::PreVote { .. });
+            let why = Reason::TermIsOver { asked: message.term, current: self.current_term() };
+            self.report(Fact::Denied { pre, to: from, why });
+        }
+    }
+
+    pub(super) fn report_vote_reply(&mut self, voter: NodeId, granted: bool) {
+        let (State::PreCandidate(tally) | State::Candidate(tally)) = &self.state else { return };
+        let (pre, votes, size) = (self.role() == Role::PreCandidate, tally.votes(), self.config.size);
+        self.report(match granted {
+            true => Fact::Received { pre, from: voter, votes, size },
+            false => Fact::Refused { pre, by: voter, votes, size },
+        });
+    }
+
+    /// Logs that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
+    pub(super) fn report_truncated(&mut self, first: EntryId, leader: NodeId, entry: EntryId) {
+        self.report(Fact::Truncate { first, last: self.log.last(), why: Reason::LeaderHas { leader, entry } });
+    }
+
+    /// Logs the entries that a follower has newly acknowledged, if any.
+    pub(super) fn report_replicated(&mut self, follower: NodeId, old_match_index: Index, index: Index) {
+        let State::Leader(leader) = &self.state else { return };
+        let first = old_match_index.max(self.log.base().index) + 1;
+        if let (true, Some(first), Some(last)) = (first <= index, self.log.id(first), self.log.id(index)) {
+            let followers = leader.progress.values().filter(|progress| progress.match_index >= index).count();
+            let copies = followers + usize::from(self.log.durable() >= index);
+            self.report_appended();
+            self.report(Fact::Replicated { first, last, on: follower, copies, size: self.config.size });
+        }
+    }
+
+    /// Defers the APPEND line of a client's entry until `report_appended`.
+    pub(super) fn report_appended_later(&mut self, index: Index) {
+        self.output.first_unlogged_append.get_or_insert(index);
+    }
+
+    /// Logs the deferred APPEND lines. Call it before logging anything that depends on those entries.
     pub(super) fn report_appended(&mut self) {
-        if let State::Leader(leader) = &mut self.state
-            && let Some(first) = leader.appended_from.take()
-        {
+        if let Some(first) = self.output.first_unlogged_append.take() {
             self.report_entries(first, self.log.last().index, |span| Fact::Append { span, source: Source::Client });
         }
     }
@@ -50,18 +98,18 @@ impl Raft {
     /// Logs that the entries up to `through` are committed, unless it has done so. Committed entries that were in the
     /// log when the node started share one line, because the node has logged them before.
     pub(super) fn report_committed(&mut self, through: Index) {
-        let first = self.logged_commit + 1;
+        let first = self.output.logged_commit + 1;
         let shown = self.log.recovered().min(self.commit_index());
         if first <= shown {
             let span = self.span(first, shown);
             self.report(Fact::Commit { span });
         }
         self.report_entries(first.max(shown + 1), through, |span| Fact::Commit { span });
-        self.logged_commit = self.logged_commit.max(shown).max(through);
+        self.output.logged_commit = self.output.logged_commit.max(shown).max(through);
     }
 
     /// Logs one line for each entry.
-    pub(super) fn report_entries(&mut self, first: Index, last: Index, fact: impl Fn(Span) -> Fact) {
+    fn report_entries(&mut self, first: Index, last: Index, fact: impl Fn(Span) -> Fact) {
         for index in first..=last {
             self.report(fact(self.span(index, index)));
         }

@@ -6,31 +6,39 @@
 
 use std::sync::Arc;
 
+use super::ready::AppendEntries;
 use super::state::{IncomingSnapshot, Raft, State};
 use crate::event::Fact;
-use crate::types::message::{Body, StoreChunk};
+use crate::types::message::{Body, SendChunk, StoreChunk};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Identity, NodeId, SnapshotMeta};
 
 impl Raft {
-    /// Removes from an AppendEntries what this node's snapshot holds, and returns the new `prev` with its checksum.
-    pub(super) fn after_snapshot(
-        &self,
-        prev: EntryId,
-        sum: Option<u32>,
-        entries: &mut Vec<Entry>,
-    ) -> (EntryId, Option<u32>) {
+    /// Sends the next chunk to each follower that needs entries from the snapshot.
+    pub(super) fn send_snapshot_chunks(&mut self) {
+        let term = self.current_term();
+        let (State::Leader(leader), Some(meta)) = (&mut self.state, self.snapshot) else { return };
+        for (to, progress) in leader.reachable_followers(&self.links) {
+            if let Some(offset) = progress.next_chunk(meta) {
+                let bytes = progress.flow.chunk_bytes(self.window);
+                self.ready.send_chunks.push(SendChunk { to, term, meta, offset, bytes });
+            }
+        }
+    }
+
+    /// Removes the entries that this node's snapshot covers from a request, and advances its `prev` and checksum.
+    pub(super) fn skip_compacted_entries(&self, request: &mut AppendEntries) {
         let base = self.log.base();
-        if prev.index >= base.index {
-            return (prev, sum);
+        if request.prev.index >= base.index {
+            return;
         }
-        let rest = entries.split_off(entries.len().min((base.index - prev.index) as usize));
-        let held = std::mem::replace(entries, rest);
-        match held.last().filter(|last| last.id.index == base.index) {
-            Some(last) => (last.id, sum.map(|sum| held.iter().fold(sum, chain_entry))),
-            // The message ends before the snapshot does, and has no checksum: its sender runs an earlier version.
+        let count = request.entries.len().min((base.index - request.prev.index) as usize);
+        let skipped: Vec<Entry> = request.entries.drain(..count).collect();
+        (request.prev, request.checksum) = match skipped.last().filter(|last| last.id.index == base.index) {
+            Some(last) => (last.id, request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry))),
+            // The request ends inside the snapshot, and has no checksum: its sender runs an earlier version.
             None => (base, None),
-        }
+        };
     }
 
     /// InstallSnapshot at a follower (Figure 13).
@@ -139,7 +147,7 @@ impl Raft {
         self.ready.gone = self.log.install(last, sum, keeps_tail);
         self.set_commit_index(last.index);
         self.leader_commit = self.leader_commit.max(last.index);
-        (self.released, self.logged_commit) = (last.index, last.index);
+        (self.last_applied, self.output.logged_commit) = (last.index, last.index);
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
         self.report(Fact::Installed { last, sum, bytes, from });

@@ -15,6 +15,72 @@ use crate::trust::Trust;
 use crate::types::message::{Body, Message};
 use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term};
 
+/// One node's part of the algorithm.
+#[derive(Clone, Debug)]
+pub struct Raft {
+    // Figure 2: persistent state on all servers, "updated on stable storage before responding to RPCs". Every change
+    // adds a record to `ready`, and the raft loop syncs those records before it sends the replies.
+    /// The latest term that this node has seen: 0 on first boot, and increases monotonically.
+    current_term: Term,
+    /// The candidate that received this node's vote in the current term.
+    voted_for: Option<NodeId>,
+    /// The entries, each with a command and its term. The first index is 1.
+    pub(super) log: Log,
+
+    // Figure 2: volatile state on all servers. Both start at 0, or at the end of the snapshot, and never decrease.
+    /// The highest index known to be committed.
+    commit_index: Index,
+    /// The highest index that was returned to the caller, which applies it before the next step.
+    pub(super) last_applied: Index,
+
+    // Figure 2: volatile state on leaders, "reinitialized after election".
+    /// The role. A leader has a [`Progress`] for each follower, with its `next_index` and `match_index`.
+    pub(super) state: State,
+
+    // The other fields are not in Figure 2.
+    pub(super) config: Config,
+    /// The time of the current step.
+    pub(super) now: Duration,
+    /// The results of the current step so far.
+    pub(super) ready: Gathered,
+    /// Limits how much one step sends and applies.
+    pub(super) window: Window,
+    /// The last known state of each peer's connection. A peer that is not in the map counts as reachable.
+    pub(super) links: BTreeMap<NodeId, PeerState>,
+    /// When this node last heard from a leader, stepped down as leader, or started.
+    pub(super) last_contact: Duration,
+    /// The highest commit index received from a leader.
+    pub(super) leader_commit: Index,
+    pub(super) output: LogOutput,
+
+    // Snapshots (§7).
+    /// The snapshot that replaces the log up to its base.
+    pub(super) snapshot: Option<SnapshotMeta>,
+    pub(super) incoming: Option<IncomingSnapshot>,
+    /// The last snapshot from a leader that this node discarded. Discarding it again is not logged.
+    pub(super) broken: Option<SnapshotMeta>,
+
+    // Extensions.
+    pub(super) trust: Trust,
+    pub(super) saved_commit: SavedCommit,
+    /// A leader's log has diverged from this one at or before this index (`contradiction.rs`).
+    pub(super) contradiction: Option<Index>,
+    /// Detects a high rate of client appends (`commit_delay.rs`).
+    pub(super) appends: Burst,
+}
+
+/// State that only the log lines need (`report.rs`). No decision depends on it.
+#[derive(Clone, Debug, Default)]
+pub struct LogOutput {
+    /// The first client entry of this step that has no APPEND line yet.
+    pub first_unlogged_append: Option<Index>,
+    /// The last entry that has a COMMIT line.
+    pub logged_commit: Index,
+    /// When the election timer will fire. A voter logs how much time it had left.
+    pub election_deadline: Option<Duration>,
+    pub complaints: Complaints,
+}
+
 /// What a node knows from its start and never changes.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -59,6 +125,11 @@ impl Tally {
     /// A round begins with the candidate's own vote alone.
     pub fn new(own: NodeId, began: Duration) -> Tally {
         Tally { ballots: BTreeMap::from([(own, true)]), began }
+    }
+
+    /// Records a reply. Returns false if it is a duplicate.
+    pub fn record(&mut self, voter: NodeId, granted: bool) -> bool {
+        self.ballots.insert(voter, granted) != Some(granted)
     }
 
     pub fn votes(&self) -> usize {
@@ -116,53 +187,6 @@ pub struct MissingEntry {
     pub is_logged: bool,
 }
 
-/// One node's part of the algorithm.
-#[derive(Clone, Debug)]
-pub struct Raft {
-    pub(super) config: Config,
-    /// The time of the present step.
-    pub(super) now: Duration,
-    // `current_term`, `voted_for` and `commit_index` are private: only the methods below change them, and a change of
-    // term or vote always makes a record for the disk.
-    current_term: Term,
-    voted_for: Option<NodeId>,
-    pub(super) log: Log,
-    /// The highest index known to be committed (Figure 2). It is not kept on disk: a node that restarts learns it
-    /// again.
-    commit_index: Index,
-    /// The highest commit index that a leader has sent.
-    pub(super) leader_commit: Index,
-    /// The last entry that was handed out to be applied. The store applies it before the next step, so this is Figure
-    /// 2's lastApplied.
-    pub(super) released: Index,
-    /// The event log has a COMMIT line for every entry up to this index.
-    pub(super) logged_commit: Index,
-    /// The snapshot that replaces the log through its base; `None`: the log is whole.
-    pub(super) snapshot: Option<SnapshotMeta>,
-    /// The leader's snapshot that this node is receiving; `None`: it is receiving none.
-    pub(super) incoming: Option<IncomingSnapshot>,
-    /// The last snapshot of a leader that this node threw away. If the same one fails again, that is not logged again.
-    pub(super) broken: Option<SnapshotMeta>,
-    pub(super) state: State,
-    pub(super) saved_commit: SavedCommit,
-    /// The log of a leader contradicts this node's, at this index or before it; an ERROR line has said so.
-    pub(super) contradiction: Option<Index>,
-    /// When this node last heard a leader, was last leader, or started.
-    pub(super) last_contact: Duration,
-    /// When the election timer will fire. Only a log line depends on it.
-    pub(super) election_deadline: Option<Duration>,
-    pub(super) trust: Trust,
-    pub(super) complaints: Complaints,
-    /// The last known state of the connection to each peer. A peer that is not in the map may be reachable, so a leader
-    /// sends to it.
-    pub(super) links: BTreeMap<NodeId, PeerState>,
-    /// How quickly clients append (`commit_delay.rs`).
-    pub(super) appends: Burst,
-    pub(super) window: Window,
-    /// What this step has gathered so far.
-    pub(super) ready: Gathered,
-}
-
 /// Bugs that no rule can hold: the simulation plants them around a step.
 #[cfg(test)]
 #[cfg(feature = "client")]
@@ -195,8 +219,8 @@ impl Raft {
             log: Log::recover(&mut persistent),
             commit_index: base.index,
             leader_commit: base.index,
-            released: base.index,
-            logged_commit: base.index,
+            last_applied: base.index,
+            output: LogOutput { logged_commit: base.index, ..LogOutput::default() },
             snapshot,
             incoming: None,
             broken: None,
@@ -204,9 +228,7 @@ impl Raft {
             saved_commit: SavedCommit::Unknown,
             contradiction: None,
             last_contact: now,
-            election_deadline: None,
             trust: Trust::new(own, persistent.identity, config.rules),
-            complaints: Complaints::default(),
             links: BTreeMap::new(),
             appends: Burst::new(BURST_APPENDS, COMMIT_DELAY),
             window: Window::default(),
@@ -259,7 +281,7 @@ impl Raft {
 
     /// Says when the election timer will fire; `None`: it does not run. A voter logs how much time it had left.
     pub fn set_election_deadline(&mut self, deadline: Option<Duration>) {
-        self.election_deadline = deadline;
+        self.output.election_deadline = deadline;
     }
 
     /// What is committed stays committed (Figure 2: the commit index increases monotonically).
@@ -278,15 +300,6 @@ impl Raft {
         self.ready.records.push(Record::Vote { term, voted_for });
         // Messages of the older term are dropped.
         self.ready.messages.retain(|(_, message)| message.term == term);
-    }
-
-    /// Another node is at a newer term: follow it there, whatever this node was (§5.1).
-    pub(super) fn adopt_term(&mut self, term: Term, node: NodeId, timer_left: Option<Duration>) {
-        self.report_appended();
-        let (from, why) = (self.current_term, Reason::IsAt { node, term, timer_left });
-        self.set_term_and_vote(term, None);
-        self.become_follower(None, why.clone());
-        self.report(Fact::Term { from, why });
     }
 
     /// Every change to follower passes here. The term stays, and so does the vote: it is for the whole term (§5.2).

@@ -5,14 +5,7 @@ use super::state::{Raft, State};
 use crate::event::{Fact, Reason, Source};
 use crate::trust::{Readmission, Standing};
 use crate::types::message::{Body, Kind, Message};
-use crate::types::{Command, Disk, DiskId, Hello, Identity, NodeId, Record, Role, Term, Token};
-
-/// A message may be this many terms ahead of this node, not more. Even with an election each millisecond, a node must
-/// be silent for more than ten days to lag that far. A larger number is nonsense, and a node that believed it
-/// would use up the terms ([`MAX_NUMBER`]).
-///
-/// [`MAX_NUMBER`]: crate::types::MAX_NUMBER
-const MAX_TERM_JUMP: Term = 1_000_000_000;
+use crate::types::{Command, Disk, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
 
 impl Raft {
     /// How this node introduces itself in the first line on each connection. Send it only when the last step is on
@@ -29,27 +22,6 @@ impl Raft {
     /// peer has come back with another disk, it must not get these answers.
     pub fn answers_are_for(&self, peer: NodeId) -> Option<DiskId> {
         self.trust.answers_are_for(peer)
-    }
-
-    /// Lets the algorithm receive a message, if it is one of a trusted member and its term is possible.
-    pub(super) fn admit(&mut self, hello: &Hello, message: Message) {
-        let from = hello.node;
-        if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
-            return self.error(format!("message from {from}, which is not a peer in this cluster; ignored"));
-        }
-        let trusted = self.check_sender(hello, Some(&message));
-        let Some(message) = self.config.rules.heeds(message, trusted) else { return };
-        if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
-            return self.error(format!(
-                "{from} reports t{}, which is impossibly far ahead of t{}; ignored. Stop whatever sends it",
-                message.term,
-                self.current_term()
-            ));
-        }
-        match message.body {
-            Body::Refused { disk } => self.on_refused(from, disk),
-            _ => self.receive(from, message),
-        }
     }
 
     /// Is the sender trusted? If not, it is told so, and what it says changes nothing.
@@ -79,7 +51,7 @@ impl Raft {
     }
 
     /// The peer does not trust this node's disk.
-    fn on_refused(&mut self, from: NodeId, disk: DiskId) {
+    pub(super) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let Some((complaint, waits)) = self.trust.refused(from, disk, self.log.about_disks()) else { return };
         self.complain(&complaint);
         if waits {
@@ -98,8 +70,47 @@ impl Raft {
     }
 
     /// May this node vote in `term`, for itself or another?
-    pub(super) fn may_vote_in(&self, term: Term) -> Result<(), Reason> {
+    fn may_vote_in(&self, term: Term) -> Result<(), Reason> {
         self.trust.may_vote_in(term, self.log.about_disks())
+    }
+
+    /// Denies a vote that is unsafe because this node has lost its disk, or a committed entry (`missing_entry.rs`).
+    ///
+    /// `disk` is the disk with which this node was readmitted, according to the candidate. If it is the current disk,
+    /// this node may vote even before it has received the readmission.
+    pub(super) fn check_vote_after_data_loss(
+        &self,
+        term: Term,
+        last_log: EntryId,
+        disk: Option<DiskId>,
+    ) -> Result<(), Reason> {
+        if disk != Some(self.config.disk) {
+            self.may_vote_in(term)?;
+        }
+        self.check_against_missing_entry(last_log)
+    }
+
+    /// Returns true if this node must not start an election, because it has lost its disk or a committed entry.
+    pub(super) fn has_lost_data(&self) -> bool {
+        self.missing_entry().is_some() || self.may_vote_in(self.current_term() + 1).is_err()
+    }
+
+    /// Handles an election timeout without an election. The leader seems to be down, so clients are no longer
+    /// redirected to it.
+    pub(super) fn wait_for_recovery(&mut self) {
+        self.reset_election_timer();
+        if self.missing_entry().is_some() {
+            self.announce_last_entry();
+        } else if let State::Follower { leader } = &mut self.state {
+            *leader = None;
+        }
+    }
+
+    /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
+    pub(super) fn apply_disk_entries(&mut self, first: Index, last: Index) {
+        if let Some(identity) = self.trust.committed(first, last, self.log.about_disks()) {
+            self.adopt_identity(identity);
+        }
     }
 
     /// The entry that names the disks that no entry has named, if there are any.

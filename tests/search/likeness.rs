@@ -18,11 +18,11 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
         "current_term voted_for log commit_index links state trust",
-        "config now leader_commit released logged_commit snapshot incoming broken saved_commit contradiction \
-         last_contact election_deadline complaints appends window ready",
+        "config now leader_commit last_applied output snapshot incoming broken saved_commit contradiction \
+         last_contact appends window ready",
     ),
     // What waits is for clients alone.
-    ("Leader", "progress round", "waiting waiting_bytes appended_from owes_heartbeat asks reads"),
+    ("Leader", "progress round", "waiting waiting_bytes owes_heartbeat asks reads"),
     (
         "Progress",
         "match_index acknowledged acknowledged_in next_index commit_sent mode",

@@ -1,0 +1,81 @@
+//! Extension: pre-vote and check-quorum (thesis §9.6, §6.2). The Raft paper does not have them.
+//!
+//! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
+//! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
+//! reach a majority steps down. One setting enables both, because either alone livelocks in a partial partition.
+
+use std::time::Duration;
+
+use super::ready::ElectionTimer;
+use super::state::{Raft, State, Tally};
+use crate::event::{Fact, Reason};
+use crate::types::message::Body;
+use crate::types::{DiskId, EntryId, NodeId};
+
+impl Raft {
+    /// Asks the peers whether they would vote for this node in the next term.
+    pub(super) fn start_pre_vote(&mut self, why: Reason) {
+        self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), why);
+        self.reset_election_timer();
+        self.request_votes(self.current_term() + 1, |last, voter| Body::PreVote { last, voter });
+        self.start_election_if_pre_vote_won();
+    }
+
+    /// Like RequestVote, but changes no state, and is denied while this node has a live leader.
+    pub(super) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
+        let (term, quiet) = (self.current_term() + 1, self.since(self.last_contact));
+        let is_recent = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
+        let vote = match self.state {
+            State::Leader(_) => Err(Reason::Leads { leader: self.config.id, term: self.current_term() }),
+            State::Follower { leader: Some(leader) } if is_recent => Err(Reason::HeardLeader { leader, quiet }),
+            _ => self.check_vote_after_data_loss(term, last_log, disk).and_then(|()| self.check_up_to_date(last_log)),
+        };
+        self.send(candidate, Body::PreVoteReply { granted: vote.is_ok() });
+        self.report(match vote {
+            Ok(()) => Fact::Granted { pre: true, to: candidate, term },
+            Err(why) => Fact::Denied { pre: true, to: candidate, why },
+        });
+    }
+
+    pub(super) fn on_pre_vote_reply(&mut self, voter: NodeId, granted: bool) {
+        let State::PreCandidate(tally) = &mut self.state else { return };
+        let is_first_denial = !granted && tally.votes() == tally.ballots.len();
+        if tally.record(voter, granted) {
+            self.report_vote_reply(voter, granted);
+            if is_first_denial {
+                self.retry_pre_vote_soon();
+            }
+            self.start_election_if_pre_vote_won();
+        }
+    }
+
+    fn start_election_if_pre_vote_won(&mut self) {
+        let State::PreCandidate(tally) = &self.state else { return };
+        let (votes, size) = (tally.votes(), self.config.size);
+        if self.config.rules.wins(votes, size as usize) {
+            self.start_election(Reason::PreVotes { votes, size });
+        }
+    }
+
+    /// Retries a denied pre-vote within one heartbeat interval, instead of a full election timeout. The voter may soon
+    /// notice that its leader is gone, or its reply has brought the newer term that the next round needs.
+    pub(super) fn retry_pre_vote_soon(&mut self) {
+        let max = self.config.heartbeat_interval;
+        self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });
+    }
+
+    /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
+    pub(super) fn check_quorum(&mut self) {
+        let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
+        let quiet = self.now.saturating_sub(leader.majority_ack(self.now));
+        match self.config.rules.may_lead_for(quiet, self.config.election_timeout.0) {
+            Some(remaining) => self.arm_check_quorum(remaining),
+            None => self.become_follower(None, Reason::NoAnswers { quiet }),
+        }
+    }
+
+    /// Sets a leader's election timer for the next check. Without check-quorum, it fires once and is ignored.
+    pub(super) fn arm_check_quorum(&mut self, delay: Duration) {
+        self.ready.election_timer = Some(ElectionTimer { min: delay, max: delay });
+    }
+}
