@@ -7,12 +7,13 @@ use super::replica::Replica;
 use super::snapshots::{self, Job};
 use crate::disk::{DiskError, Made, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
 use crate::event::Fact;
-use crate::node::inbox::{Inbox, SnapshotWork};
+use crate::node::inbox::{Inbox, Incoming, SnapshotWork};
 use crate::node::queue::Queue;
+use crate::node::shared::Shared;
 use crate::policy::{LogFiles, frees_enough};
 use crate::raft::ready::Input;
 use crate::store::Store;
-use crate::types::message::StoreChunk;
+use crate::types::message::{SendChunk, StoreChunk};
 use crate::types::{Record, SnapshotMeta};
 
 pub struct Compaction {
@@ -140,10 +141,19 @@ impl Compaction {
         }
     }
 
-    /// Gives a piece of a leader's snapshot to the thread. If that fails, the algorithm must know.
-    pub fn store_chunk(&self, chunk: StoreChunk) -> Option<Input> {
+    /// Sends a chunk to a follower, unless its snapshot has been replaced. The leader then restarts with the new one.
+    pub fn send_chunk(&self, chunk: SendChunk, node: &Shared) {
+        if let (Some(link), Some(file)) = (node.links.get(&chunk.to), self.file(chunk.meta)) {
+            link.send_chunk(file.clone(), chunk);
+        }
+    }
+
+    /// Queues a chunk from the leader for the snapshot thread, or tells the algorithm that the queue is full.
+    pub fn store_chunk(&self, chunk: StoreChunk, inbox: &Inbox) {
         let (meta, why) = (chunk.meta, "too many chunks are waiting for the disk".to_string());
-        (!self.jobs.try_push(Job::Store(chunk))).then_some(Input::SnapshotBroken { meta, why })
+        if !self.jobs.try_push(Job::Store(chunk)) {
+            inbox.force_push(Incoming::Input(Input::SnapshotBroken { meta, why }));
+        }
     }
 
     /// A piece of a leader's snapshot is stored, or it was the last piece and the snapshot is wrong.
@@ -189,7 +199,7 @@ impl Compaction {
     }
 
     /// The snapshot's file, if it is the present one.
-    pub fn file(&self, meta: SnapshotMeta) -> Option<&Arc<SnapshotFile>> {
+    fn file(&self, meta: SnapshotMeta) -> Option<&Arc<SnapshotFile>> {
         self.file.as_ref().filter(|file| file.meta() == meta)
     }
 

@@ -1,0 +1,43 @@
+//! Rate-limits the CLIENT and ERROR lines that repeat, and logs how often they occurred.
+
+use super::RaftLoop;
+use crate::event::Fact;
+use crate::raft::ready::Refusal;
+use crate::requests::Response;
+use crate::types::Token;
+use crate::wire::client::NodeStatus;
+
+impl RaftLoop {
+    /// Logs an error from another thread, unless one with the same `key` was logged recently.
+    pub(super) fn report_error(&mut self, key: &str, text: &str) {
+        if let Some(text) = self.complaints.say(self.node.clock.now(), key, text) {
+            self.replica.report(Fact::Error { text });
+        }
+    }
+
+    /// Logs the counts of suppressed lines that are due, and the warning about a slow sync.
+    pub(super) fn report_deferred_lines(&mut self) {
+        self.clients.report_left_out(&self.replica);
+        self.replica.warn_of_slow_sync();
+        for text in self.complaints.overdue(self.node.clock.now()) {
+            self.replica.report(Fact::Error { text });
+        }
+    }
+
+    /// Logs the counts at once if the last step has changed the term, the role or the leader.
+    pub(super) fn flush_outdated_lines(&mut self, before: &NodeStatus) {
+        let raft = &self.replica.raft;
+        if (raft.current_term(), raft.role(), raft.leader()) != (before.term, before.role, before.leader) {
+            self.clients.flush_left_out(&self.replica);
+        }
+    }
+
+    /// Sends a refusal to a client. Its CLIENT line shows the role at the end of the step, and is omitted if that role
+    /// contradicts the refusal.
+    pub(super) fn refuse(&mut self, token: Token, refusal: Refusal) {
+        let is_current = refusal.agrees_with(self.replica.raft.leader());
+        let response = self.requests.refused(token, refusal);
+        let response = response.map(|response| Response { line: response.line.filter(|_| is_current), ..response });
+        self.clients.respond(response, &self.replica);
+    }
+}
