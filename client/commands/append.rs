@@ -10,9 +10,9 @@ use raft_lab::session::changes::WINDOW;
 use raft_lab::text::utf16::in_utf8;
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
-use crate::reach::thread::start_thread;
-use crate::reach::writer::{Resume, Writer, summary};
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::net::thread::start_thread;
+use crate::net::writer::{Resume, Writer, summary};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
 
 pub const COMMAND: Command = Command {
@@ -43,42 +43,43 @@ strings may still be committed. TEXT is UTF-8, up to 65536 bytes. If it starts
 with --, put the argument -- before it.
 ",
     flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--resume", Some("SESSION"))],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let (key, texts) = (arguments.value("--key"), &arguments.words[..]);
-    let wrong = |why: &str| Err(Failure::Usage(why.to_string()));
-    let writer = Writer::asked_for(options, arguments)?;
+    let usage_error = |message: &str| Err(Failure::Usage(message.to_string()));
+    let writer = Writer::from_arguments(options, arguments)?;
     // After a lone -- a - is a text like any other.
-    let input = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
+    let reads_stdin = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
     match texts {
-        [] => wrong("append expects TEXT…, or - to read standard input"),
-        [_] if input => append_lines(writer, key, arguments.value("--resume")),
-        _ if input => {
-            wrong("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
+        [] => usage_error("append expects TEXT…, or - to read standard input"),
+        [_] if reads_stdin => append_lines(writer, key, arguments.value("--resume")),
+        _ if reads_stdin => {
+            usage_error("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
         }
-        _ if arguments.has("--resume") => wrong("append: --resume works only with -"),
+        _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
         // All strings for a key become one entry.
-        _ if key.is_some() => make(writer, vec![change(key, texts)]),
-        _ => make(writer, texts.iter().map(|text| change(key, &[text])).collect()),
+        _ if key.is_some() => write_changes(writer, vec![change(key, texts)]),
+        _ => write_changes(writer, texts.iter().map(|text| change(key, &[text])).collect()),
     }
 }
 
 fn append_lines(mut writer: Writer, key: Option<&str>, resume: Option<&str>) -> Result<(), Failure> {
     // This reports a wrong key before it reads any input.
     change(key, &[""]).check().map_err(Failure::Usage)?;
-    let resume = resume.map(|given| {
-        let wrong =
-            || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {given:?}");
-        Resume::read(given).ok_or_else(|| Failure::Usage(wrong()))
+    let resume = resume.map(|value| {
+        let message =
+            || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
+        Resume::parse(value).ok_or_else(|| Failure::Usage(message()))
     });
-    writer.resumable = Some(|way| report(format_args!("client: if this is cut off, go on with --resume {way}\n")));
-    let done = resume.transpose()?.map_or(Ok(0), |way| writer.resume(way))?;
-    if done > 0 {
-        report(format_args!("client: skipping the first {done} lines, which are already appended\n"));
+    writer.on_session_opened =
+        Some(|token| report(format_args!("client: if this is cut off, go on with --resume {token}\n")));
+    let already_appended = resume.transpose()?.map_or(Ok(0), |token| writer.resume(token))?;
+    if already_appended > 0 {
+        report(format_args!("client: skipping the first {already_appended} lines, which are already appended\n"));
     }
-    make_as_they_come(writer, &read_lines(io::stdin(), key, done)?, ProgressLine::new(true))
+    write_pipelined(writer, &read_lines(io::stdin(), key, already_appended)?, ProgressLine::new(true))
 }
 
 /// Appends these strings to the list of the key. Without a key it appends the first of them to the log.
@@ -91,17 +92,17 @@ fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
 }
 
 /// Makes the changes in their order, and prints a line for each.
-pub fn make(writer: Writer, changes: Vec<Change>) -> Result<(), Failure> {
+pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure> {
     changes.iter().try_for_each(Change::check).map_err(Failure::Usage)?;
-    let (sender, all) = channel();
+    let (sender, receiver) = channel();
     // `all` is not dropped yet, so sending cannot fail.
     changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
     drop(sender);
-    make_as_they_come(writer, &all, ProgressLine::new(false))
+    write_pipelined(writer, &receiver, ProgressLine::new(false))
 }
 
 /// The same with up to [`WINDOW`] changes under way at a time.
-fn make_as_they_come(
+fn write_pipelined(
     mut writer: Writer,
     changes: &Receiver<Result<Change, String>>,
     progress: ProgressLine,
@@ -110,67 +111,67 @@ fn make_as_they_come(
     let (mut input, mut output) = (Ok(()), Ok(()));
     let mut count = 0;
     let mut unprinted = Vec::new();
-    let ended = loop {
+    let result = loop {
         // After an error of the input or the output it still waits for the answers to what it has sent.
         if input.is_ok() && output.is_ok() {
-            input = fill(&mut writer, changes);
+            input = fill_window(&mut writer, changes);
         }
-        if writer.waiting() == 0 {
+        if writer.pending() == 0 {
             break input;
         }
-        let mut done = Vec::new();
-        let advanced = writer.advance(&mut done);
-        count += done.len();
-        progress.give_way();
+        let mut committed = Vec::new();
+        let step_result = writer.advance(&mut committed);
+        count += committed.len();
+        progress.clear();
         if output.is_ok() {
-            output = print(&summary(&done));
+            output = print(&summary(&committed));
         }
         if output.is_err() {
-            unprinted.append(&mut done);
+            unprinted.append(&mut committed);
         }
         progress.show(format_args!("{count} appended"));
-        if advanced.is_err() {
-            break advanced;
+        if step_result.is_err() {
+            break step_result;
         }
     };
-    if ended.is_ok() && count == 0 {
+    if result.is_ok() && count == 0 {
         report("client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n");
     }
-    progress.end(format_args!("{count} appended in {:.1} s", started.elapsed().as_secs_f64()));
-    let Err(closed) = output else { return ended };
+    progress.finish(format_args!("{count} appended in {:.1} s", started.elapsed().as_secs_f64()));
+    let Err(output_error) = output else { return result };
     // The thread that reads may not have seen the end of the input yet.
-    let rest = match (ended, changes.recv_timeout(Duration::from_millis(200))) {
-        (Err(failure), _) => format!("; {}", failure.words()),
-        (_, Ok(Err(why))) => format!("; {why}"),
+    let remainder = match (result, changes.recv_timeout(Duration::from_millis(200))) {
+        (Err(failure), _) => format!("; {}", failure.message()),
+        (_, Ok(Err(error))) => format!("; {error}"),
         (_, Err(RecvTimeoutError::Disconnected)) => String::new(),
         _ => "; the remaining lines were not sent".to_string(),
     };
-    let through = unprinted.iter().filter_map(|done| done.id).max();
-    let through = through.map(|id| format!(", through {id}")).unwrap_or_default();
-    let tally = format!("committed, but not printed: {}{through}{rest}", unprinted.len());
-    Err(cut_off(closed, &tally, rest.is_empty()))
+    let last_id = unprinted.iter().filter_map(|committed| committed.id).max();
+    let last_id = last_id.map(|id| format!(", through {id}")).unwrap_or_default();
+    let details = format!("committed, but not printed: {}{last_id}{remainder}", unprinted.len());
+    Err(report_output_failure(output_error, &details, remainder.is_empty()))
 }
 
-/// The failure of a command that could not print all answers (`why`). Prints `tally`, which says what became of the
+/// The failure of a command that could not print all answers (`why`). Prints `details`, which says what became of the
 /// strings, on standard error. If the reader of the output is gone, the exit code is 0 if `all` strings were appended.
-pub fn cut_off(why: Failure, tally: &str, all: bool) -> Failure {
-    let (code, why) = match &why {
-        Failure::OutputClosed => (u8::from(!all), "standard output was closed"),
-        other => (1, other.words()),
+pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
+    let (code, cause) = match &cause {
+        Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),
+        other => (1, other.message()),
     };
-    report(format_args!("client: {why}\n{tally}\n"));
+    report(format_args!("client: {cause}\n{details}\n"));
     Failure::Reported(code)
 }
 
 /// Takes changes until the window is full. It waits for the next one only if no answer is missing.
-fn fill(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) -> Result<(), Failure> {
-    while writer.waiting() < WINDOW {
-        let next = match writer.waiting() {
+fn fill_window(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) -> Result<(), Failure> {
+    while writer.pending() < WINDOW {
+        let next = match writer.pending() {
             0 => changes.recv().ok(),
             _ => changes.try_recv().ok(),
         };
         match next {
-            Some(change) => writer.push(change.map_err(Failure::NotDone)?),
+            Some(change) => writer.push(change.map_err(Failure::Failed)?),
             None => return Ok(()),
         }
     }
@@ -181,17 +182,17 @@ fn fill(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) -> Resu
 fn read_lines(
     input: impl Read + Send + 'static,
     key: Option<&str>,
-    done: u64,
+    skip_count: u64,
 ) -> Result<Receiver<Result<Change, String>>, Failure> {
     let (sender, receiver) = sync_channel(4 * WINDOW);
-    let (key, most) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
+    let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
     start_thread("input", move || {
         let mut input = in_utf8(input);
         for number in 1_u64.. {
-            let Some(line) = read_line(&mut input, number, most).transpose() else { return };
-            let ends = line.is_err();
-            let known = number <= done && !ends;
-            if !known && sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || ends {
+            let Some(line) = read_line(&mut input, number, max_bytes).transpose() else { return };
+            let is_error = line.is_err();
+            let is_skipped = number <= skip_count && !is_error;
+            if !is_skipped && sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
                 return;
             }
         }
@@ -199,17 +200,17 @@ fn read_lines(
     Ok(receiver)
 }
 
-/// One line of up to `most` bytes without its end; `None` at the end of the input.
-fn read_line(input: &mut impl BufRead, number: u64, most: usize) -> Result<Option<String>, String> {
-    let wrong = |what: String| {
-        format!("standard input, line {number}: {what}; this line and the following ones were not appended")
+/// One line of up to `max_bytes` bytes without its end; `None` at the end of the input.
+fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<Option<String>, String> {
+    let line_error = |reason: String| {
+        format!("standard input, line {number}: {reason}; this line and the following ones were not appended")
     };
     let mut line = Vec::new();
-    let (mark, ends) = ("\u{feff}", 2);
+    let (bom, line_end_len) = ("\u{feff}", 2);
     input
-        .take((mark.len() + most + ends) as u64)
+        .take((bom.len() + max_bytes + line_end_len) as u64)
         .read_until(b'\n', &mut line)
-        .map_err(|error| wrong(error.to_string()))?;
+        .map_err(|error| line_error(error.to_string()))?;
     if line.is_empty() {
         return Ok(None);
     }
@@ -218,13 +219,13 @@ fn read_line(input: &mut impl BufRead, number: u64, most: usize) -> Result<Optio
         line.pop_if(|last| *last == b'\r');
     }
     // Windows puts this mark at the beginning of a file. It is not part of the text.
-    if number == 1 && line.starts_with(mark.as_bytes()) {
-        line.drain(..mark.len());
+    if number == 1 && line.starts_with(bom.as_bytes()) {
+        line.drain(..bom.len());
     }
-    if line.len() > most {
-        return Err(wrong(format!("expected at most {most} bytes, got more")));
+    if line.len() > max_bytes {
+        return Err(line_error(format!("expected at most {max_bytes} bytes, got more")));
     }
-    String::from_utf8(line).map(Some).map_err(|_| wrong("expected UTF-8".to_string()))
+    String::from_utf8(line).map(Some).map_err(|_| line_error("expected UTF-8".to_string()))
 }
 
 #[cfg(test)]
@@ -237,25 +238,25 @@ mod tests {
     }
 
     #[test]
-    fn each_line_of_standard_input_is_a_string() {
-        let all: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
-        assert_eq!(all, ["a", "", " b ", "last"]);
+    fn each_input_line_becomes_one_string() {
+        let strings: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
+        assert_eq!(strings, ["a", "", " b ", "last"]);
         assert!(lines(b"").is_empty());
     }
 
     #[test]
-    fn a_line_that_cannot_be_a_string_ends_the_reading_and_is_named() {
-        let wrong = lines(b"a\n\xff\nb\n");
-        assert_eq!(wrong.len(), 2);
-        let why = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
-        assert_eq!(wrong[1], Err(why.to_string()));
+    fn invalid_line_stops_reading_and_is_reported() {
+        let results = lines(b"a\n\xff\nb\n");
+        assert_eq!(results.len(), 2);
+        let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
+        assert_eq!(results[1], Err(message.to_string()));
         let long: &'static [u8] = Box::leak(vec![b'x'; MAX_TEXT_BYTES + 1].into_boxed_slice());
-        assert!(matches!(&lines(long)[..], [Err(why)] if why.contains("expected at most 65536 bytes")));
+        assert!(matches!(&lines(long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
         assert_eq!(lines(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
-        for (bytes, whole) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
-            let marked = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
-            let marked = lines(Box::leak(marked.into_boxed_slice()));
-            assert_eq!((marked[0].as_ref().is_ok_and(|line| line.len() == bytes), marked.len() == 2), (whole, whole));
+        for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
+            let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
+            let with_bom = lines(Box::leak(with_bom.into_boxed_slice()));
+            assert_eq!((with_bom[0].as_ref().is_ok_and(|line| line.len() == bytes), with_bom.len() == 2), (fits, fits));
         }
     }
 }

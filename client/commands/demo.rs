@@ -11,13 +11,13 @@ use raft_lab::session::route::PROBE_TIMEOUT;
 use raft_lab::text::quote;
 use raft_lab::wire::client::NodeStatus;
 
-use crate::commands::append::cut_off;
+use crate::commands::append::report_output_failure;
 use crate::commands::log;
-use crate::reach::connection::Connection;
-use crate::reach::leader::ClusterConnection;
-use crate::reach::writer::Writer;
+use crate::net::connection::Connection;
+use crate::net::leader::ClusterConnection;
+use crate::net::writer::Writer;
 use crate::terminal::container;
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_line};
 
 pub const COMMAND: Command = Command {
@@ -34,35 +34,35 @@ Options:
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
     // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.
-    run: Needs::Depends(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
-        true => Needs::Help,
-        false => Needs::OnStartingNodes(run),
+    run: Action::Dynamic(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
+        true => Action::Help,
+        false => Action::WithStartingCluster(run),
     }),
 };
 
 /// The strings of the demonstration.
-const TEXTS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
+const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.no_words("demo")?;
+    arguments.expect_no_words("demo")?;
     let at_start = arguments.has("--at-start");
     let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
-    let places: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
-    print_line(format_args!("Waiting for a leader among {} …", places.join(", ")))?;
-    let first = leader(options)?;
-    print_line(format_args!("{} is the leader of term {}.", first.node, first.term))?;
-    if at_start && let Some(line) = log::find(options, TEXTS[0])? {
+    let addresses: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
+    print_line(format_args!("Waiting for a leader among {} …", addresses.join(", ")))?;
+    let status = current_leader(options)?;
+    print_line(format_args!("{} is the leader of term {}.", status.node, status.term))?;
+    if at_start && let Some(line) = log::find_entry(options, SAMPLE_STRINGS[0])? {
         print_line(format_args!("The log already has the sample strings, starting at {line}."))?;
-        let again = options.runner().client("demo");
-        print_line(format_args!("Nothing was appended. To append them again: {again}"))?;
-        return finish(options);
+        let demo_command = options.runner().client_command("demo");
+        print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
+        return print_next_steps(options);
     }
     let mut writer = Writer::new(options, Whom::Leader);
-    let mut done = Vec::new();
-    let shown = TEXTS.iter().try_for_each(|text| {
+    let mut appended = Vec::new();
+    let result = SAMPLE_STRINGS.iter().try_for_each(|text| {
         print_line(format_args!("append {}", quote(text)))?;
         let id = writer.write(Change::Append((*text).into()))?;
-        done.push(id);
+        appended.push(id);
         match id {
             Some(id) => print_line(format_args!("ok {id}: a majority of the nodes has it on disk"))?,
             None => print_line("ok")?,
@@ -70,31 +70,34 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         thread::sleep(pause);
         Ok(())
     });
-    if let Err(why) = shown {
-        let tally = format!("appended: {} of the {} strings", done.len(), TEXTS.len());
-        return Err(cut_off(why, &tally, done.len() == TEXTS.len()));
+    if let Err(failure) = result {
+        let summary = format!("appended: {} of the {} strings", appended.len(), SAMPLE_STRINGS.len());
+        return Err(report_output_failure(failure, &summary, appended.len() == SAMPLE_STRINGS.len()));
     }
     print_line("The leader's log:")?;
     log::run(options, &Arguments::default())?;
-    finish(options)
+    print_next_steps(options)
 }
 
 /// Waits for a leader, without messages: at the start of a cluster it is normal that there is none.
-fn leader(options: &Options) -> Result<NodeStatus, Failure> {
+fn current_leader(options: &Options) -> Result<NodeStatus, Failure> {
     let mut connection = ClusterConnection::new(options, Whom::Leader);
     connection.is_quiet = true;
     connection.leader_status()
 }
 
 /// Prints the leader, the address of the page, and what to do next.
-fn finish(options: &Options) -> Result<(), Failure> {
-    let (leader, runner) = (leader(options)?.node, options.runner());
-    print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
+fn print_next_steps(options: &Options) -> Result<(), Failure> {
+    let (current_leader, runner) = (current_leader(options)?.node, options.runner());
+    print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {current_leader}."))?;
     // Compose passes the ports at which it publishes the service `web`.
-    let ports = env::var("HTTP_PORTS").ok().filter(|_| container::is_here());
+    let ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
     if let Some(ports) = ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
         print_line(format_args!("The web page: http://localhost:{}/", ports.split('-').next().unwrap_or_default()))?;
     }
-    print_line(format_args!("To append a string, run `{}` in a second terminal.", runner.client("append hello")))?;
-    print_line(format_args!("To see an election, {}.", runner.command("stop", &[leader])))
+    print_line(format_args!(
+        "To append a string, run `{}` in a second terminal.",
+        runner.client_command("append hello")
+    ))?;
+    print_line(format_args!("To see an election, {}.", runner.command("stop", &[current_leader])))
 }

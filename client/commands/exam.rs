@@ -1,7 +1,7 @@
 //! `client exam`: tests a student's Python node.
 
 use crate::exam;
-use crate::terminal::options::{Command, Needs};
+use crate::terminal::options::{Action, Command};
 
 pub const COMMAND: Command = Command {
     usage: "exam FILE…",
@@ -45,5 +45,5 @@ test untrusted files in a container, as described in client/docs/exam.md.
         ("--jobs", Some("N")),
         ("--real-time", None),
     ],
-    run: Needs::Alone(|_, arguments| exam::grade(arguments)),
+    run: Action::Standalone(|_, arguments| exam::grade(arguments)),
 };

@@ -7,8 +7,8 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::Answer;
 
 use crate::commands::log;
-use crate::reach::pages::{ANY_LENGTH, Page, Pages, own_copy_help};
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::net::pages::{Page, PageReader, UNLIMITED_BYTES, local_read_help};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
@@ -21,33 +21,33 @@ does not exist.
 
 Options:
 ",
-        own_copy_help!()
+        local_read_help!()
     ),
     flags: &[("--stale", None), ("--node", Some("N"))],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let [key] = &arguments.words[..] else {
-        let given = arguments.words.len();
-        return Err(Failure::Usage(format!("get expects one KEY, got {given} arguments")));
+        let count = arguments.words.len();
+        return Err(Failure::Usage(format!("get expects one KEY, got {count} arguments")));
     };
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
         return Err(Failure::Usage(format!("get: KEY must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
-    let mut pages = Pages::new(options, arguments)?;
+    let mut pages = PageReader::new(options, arguments)?;
     if key == LOG_KEY {
         // The log may be long, so each page is printed at once.
         return log::print_from(&mut pages, 1, Page::print_strings);
     }
     let key: Arc<str> = key.as_str().into();
-    let list = pages.list(&key, ANY_LENGTH)?;
+    let list = pages.list(&key, UNLIMITED_BYTES)?;
     let key = quote(&key);
-    let list = list.ok_or_else(|| Failure::NotDone(format!("{key} changes faster than it can be read")))?;
+    let list = list.ok_or_else(|| Failure::Failed(format!("{key} changes faster than it can be read")))?;
     if let Answer::NoKey { .. } = list.end {
-        return Err(Failure::NotDone(format!(
+        return Err(Failure::Failed(format!(
             "no such key: {key}\nhelp: `{}` lists all keys",
-            options.runner().client("keys")
+            options.runner().client_command("keys")
         )));
     }
     if list.items.is_empty() {

@@ -1,7 +1,7 @@
 //! `client keys`: lists all keys and the length of each key's list.
 
-use crate::reach::pages::{ANY_LENGTH, Pages, own_copy_help};
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::net::pages::{PageReader, UNLIMITED_BYTES, local_read_help};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
@@ -17,15 +17,15 @@ write that was committed before the request.
 
 Options:
 ",
-        own_copy_help!()
+        local_read_help!()
     ),
     flags: &[("--stale", None), ("--node", Some("N"))],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.no_words("keys")?;
-    let keys = Pages::new(options, arguments)?.keys(ANY_LENGTH)?;
+    arguments.expect_no_words("keys")?;
+    let keys = PageReader::new(options, arguments)?.keys(UNLIMITED_BYTES)?;
     if keys.items.is_empty() {
         report("-- there are no keys yet\n");
     }

@@ -7,8 +7,8 @@ use raft_lab::session::log_reader::{LogReader, Read};
 use raft_lab::types::{EntryId, Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::reach::pages::{Page, Pages, own_copy_help};
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::net::pages::{Page, PageReader, local_read_help};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, report};
 
 pub const COMMAND: Command = Command {
@@ -27,21 +27,21 @@ Options:
                  unreachable cluster, unless you pass --timeout, and fails if
                  it finds that the log was restored from a backup or replaced
 ",
-        own_copy_help!()
+        local_read_help!()
     ),
     flags: &[("--from", Some("INDEX")), ("--node", Some("N")), ("--stale", None), ("--follow", None)],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 /// How often `--follow` asks again.
-const FOLLOW: Duration = Duration::from_millis(200);
+const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a local copy may have no news before `--follow` looks at the other nodes.
-const NO_NEWS: Duration = Duration::from_secs(1);
+const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.no_words("log")?;
+    arguments.expect_no_words("log")?;
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
-    let mut pages = Pages::new(options, arguments)?;
+    let mut pages = PageReader::new(options, arguments)?;
     if !arguments.has("--follow") {
         return print_from(&mut pages, from, Page::print);
     }
@@ -50,15 +50,19 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Prints each page as it comes, from this index on.
-pub fn print_from(pages: &mut Pages, from: Index, shown: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
+pub fn print_from(
+    pages: &mut PageReader,
+    from: Index,
+    print_page: fn(&Page) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
     // The commit index at the first page. This prints no later entries: on a busy cluster it would never end.
     let mut until = None;
     while let Ok(page) = next_page(pages, &mut reader)? {
         let Answer::End { next, commit } = page.end else {
-            return Err(Failure::NotDone("the node sent an unexpected answer".to_string()));
+            return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
-        shown(&page)?;
+        print_page(&page)?;
         let until = *until.get_or_insert(commit);
         if next > until {
             return Ok(());
@@ -67,33 +71,33 @@ pub fn print_from(pages: &mut Pages, from: Index, shown: fn(&Page) -> Result<(),
         }
     }
     // After a power failure, a node may know less of what is committed than before.
-    let why = "the node restarted during the read, and does not yet know which later entries are committed";
-    Err(Failure::NotDone(format!("{why}\nhelp: run the command again")))
+    let reason = "the node restarted during the read, and does not yet know which later entries are committed";
+    Err(Failure::Failed(format!("{reason}\nhelp: run the command again")))
 }
 
 /// Prints new strings until Ctrl-C. If a local copy cannot have any, it says why.
-fn follow(pages: &mut Pages, from: Index) -> Result<(), Failure> {
+fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
-    let (mut look_at, mut said) = (Instant::now() + NO_NEWS, String::new());
+    let (mut next_check, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
     loop {
-        let asked = Instant::now();
-        let looks = pages.local && asked >= look_at;
-        if looks {
-            pages.look_for_news();
+        let started = Instant::now();
+        let should_check = pages.local && started >= next_check;
+        if should_check {
+            pages.prefer_newest_copy();
         }
         let page = next_page(pages, &mut reader)?;
-        let news = page.as_ref().ok().filter(|page| !page.items.is_empty());
-        if looks || news.is_some() {
+        let new_entries = page.as_ref().ok().filter(|page| !page.items.is_empty());
+        if should_check || new_entries.is_some() {
             // Over a slow link, most of the time must not go into new connections.
-            look_at = asked + NO_NEWS + 4 * asked.elapsed();
+            next_check = started + STALE_CHECK_INTERVAL + 4 * started.elapsed();
         }
-        if let Some(page) = news {
+        if let Some(page) = new_entries {
             page.print()?;
-            said.clear();
+            last_warning.clear();
             continue;
         }
-        if looks {
-            let why = match (pages.contact()?, page) {
+        if should_check {
+            let warning = match (pages.leader_contact()?, page) {
                 ((node, _), Err(id)) => format!(
                     "client: waiting: {node} does not have entry {id}, the last one printed; it lags, or the log was \
                      replaced\n"
@@ -103,20 +107,20 @@ fn follow(pages: &mut Pages, from: Index) -> Result<(), Failure> {
                 }
                 _ => String::new(),
             };
-            if std::mem::replace(&mut said, why) != said {
-                report(&said);
+            if std::mem::replace(&mut last_warning, warning) != last_warning {
+                report(&last_warning);
             }
         }
-        thread::sleep(FOLLOW);
+        thread::sleep(FOLLOW_POLL_INTERVAL);
     }
 }
 
 /// The next page, or the last printed entry if the local copy ends before it.
-fn next_page(pages: &mut Pages, reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
+fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
     match pages.run(reader)? {
-        Read::Page(page) => Ok(Ok(pages.noted(page))),
+        Read::Page(page) => Ok(Ok(pages.report_source(page))),
         Read::Behind(id) => Ok(Err(id)),
-        Read::Replaced(id) => Err(Failure::NotDone(format!(
+        Read::Replaced(id) => Err(Failure::Failed(format!(
             "this is a different log: entry {id}, the last one printed, is gone or has changed. The cluster's data was \
              restored from a backup, or replaced\nhelp: run the command again to read the new log"
         ))),
@@ -124,11 +128,11 @@ fn next_page(pages: &mut Pages, reader: &mut LogReader) -> Result<Result<Page, E
 }
 
 /// The line of the first entry with this string, if it is on the first page.
-pub fn find(options: &Options, text: &str) -> Result<Option<String>, Failure> {
-    let page = Pages::new(options, &Arguments::default())?.next(&Request::Log { from: 1, local: false })?;
+pub fn find_entry(options: &Options, text: &str) -> Result<Option<String>, Failure> {
+    let page = PageReader::new(options, &Arguments::default())?.next_page(&Request::Log { from: 1, local: false })?;
     Ok(page
         .items
         .iter()
-        .find(|item| matches!(item, Answer::Entry { text: one, .. } if **one == *text))
+        .find(|item| matches!(item, Answer::Entry { text: entry_text, .. } if **entry_text == *text))
         .map(Answer::to_string))
 }

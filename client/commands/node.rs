@@ -1,7 +1,7 @@
 //! The help entry for `client node`. The command does not run from here: `main` passes its arguments directly to the
 //! node's own parser.
 
-use crate::terminal::options::{Command, Needs};
+use crate::terminal::options::{Action, Command};
 use crate::terminal::output::Failure;
 
 pub const COMMAND: Command = Command {
@@ -11,5 +11,5 @@ pub const COMMAND: Command = Command {
 `client node --help`.
 ",
     flags: &[],
-    run: Needs::Alone(|_, _| Err(Failure::Usage("node must be the first argument".to_string()))),
+    run: Action::Standalone(|_, _| Err(Failure::Usage("node must be the first argument".to_string()))),
 };

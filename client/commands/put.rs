@@ -3,9 +3,9 @@
 use raft_lab::session::change::Change;
 use raft_lab::types::WriteKind;
 
-use crate::commands::append::make;
-use crate::reach::writer::Writer;
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::commands::append::write_changes;
+use crate::net::writer::Writer;
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::Failure;
 
 pub const COMMAND: Command = Command {
@@ -28,7 +28,7 @@ Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total. If KEY or a
 VALUE starts with --, put the argument -- before it.
 ",
     flags: &[("--node", Some("N"))],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -36,5 +36,5 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
     };
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
-    make(Writer::asked_for(options, arguments)?, vec![change])
+    write_changes(Writer::from_arguments(options, arguments)?, vec![change])
 }

@@ -1,7 +1,7 @@
 //! Formats CSV rows.
 
 /// A row, as in RFC 4180.
-pub fn row(cells: &[impl AsRef<str>]) -> String {
+pub fn format_row(cells: &[impl AsRef<str>]) -> String {
     let quoted = cells.iter().map(AsRef::as_ref).map(|cell| match cell.contains([',', '"', '\n', '\r']) {
         true => format!("\"{}\"", cell.replace('"', "\"\"")),
         false => cell.to_string(),

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io;
 use std::path::{self, Path};
 
-use crate::exam::stories::STUDENT;
+use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::processes::Python;
-use crate::exam::student::rules::BrokenRule;
+use crate::exam::student::rules::Violation;
 use crate::exam::student::world::player::StudentPlayer;
 use crate::page::play::Player;
 use crate::server;
@@ -16,73 +16,74 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 
 pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
-    let cannot = |error: io::Error| Failure::Usage(format!("{file}: {}", container::why(&error)));
-    let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(cannot)?;
+    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
+    let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
     if arguments.has("--csv") || (arguments.has("--json") && story != ["-"]) {
         return Err(Failure::Usage(
             "with a Python file, --json needs a story from standard input: play FILE.py --json -".to_string(),
         ));
     }
-    let python = Python::get("play FILE.py")?;
-    let nodes = || StudentPlayer::new(&python, path);
-    let begins = match story {
+    let python = Python::require("play FILE.py")?;
+    let player = || StudentPlayer::new(&python, path);
+    let fragment = match story {
         ["-"] => {
-            let (story, mut nodes) = (stories::read(io::stdin().lock(), "standard input")?, nodes()?);
+            let (story, mut player) = (stories::read(io::stdin().lock(), "standard input")?, player()?);
             return if arguments.has("--json") {
-                print(&nodes.play(&story).to_string())
+                print(&player.play(&story).to_string())
             } else {
-                print_run(nodes, &story)
+                print_run(player, &story)
             };
         }
         [] => "start".to_string(),
-        [story] => address(story)?,
-        [_, more, ..] => {
+        [story] => story_fragment(story)?,
+        [_, extra, ..] => {
             return Err(Failure::Usage(format!(
-                "unexpected argument {more:?}; play takes one Python file and one story"
+                "unexpected argument {extra:?}; play takes one Python file and one story"
             )));
         }
     };
-    let (nodes, version) = (nodes()?, &python.version);
+    let (player, version) = (player()?, &python.version);
     print(&format!(
         "Python {version} runs {file} unchanged, as three nodes, with your permissions. Nothing moves unless you \
          move it\n"
     ))?;
-    server::serve_stories(arguments, nodes, &begins)
+    server::serve_stories(arguments, player, &fragment)
 }
 
 /// The part of the page's address for this story, which is a name, a link with or without its server, or a file.
-fn address(story: &str) -> Result<String, Failure> {
-    let coded = story.split_once('#').map_or(story, |(_, coded)| coded);
+fn story_fragment(story: &str) -> Result<String, Failure> {
+    let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
     // A story has several lines or begins with `lab`. So `story.txt` is no link, also if the file is missing.
-    let is_coded = coded.strip_prefix(link::STORY).is_some_and(|code| code.contains("..") || code.starts_with("lab"));
-    let is_link = (is_coded || story.contains('#')) && !Path::new(story).is_file();
-    if is_link || STUDENT.iter().any(|(name, _)| *name == story) {
-        return match link::find(coded, &[STUDENT]) {
-            Some(_) => Ok(coded.to_string()),
+    let is_encoded =
+        fragment.strip_prefix(link::STORY_PREFIX).is_some_and(|code| code.contains("..") || code.starts_with("lab"));
+    let is_link = (is_encoded || story.contains('#')) && !Path::new(story).is_file();
+    if is_link || STUDENT_STORIES.iter().any(|(name, _)| *name == story) {
+        return match link::resolve(fragment, &[STUDENT_STORIES]) {
+            Some(_) => Ok(fragment.to_string()),
             None => Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string())),
         };
     }
     let open = File::open(story).map_err(|error| {
-        let names = STUDENT.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-        let why = container::why(&error);
+        let names = STUDENT_STORIES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+        let reason = container::explain_error(&error);
         Failure::Usage(format!(
-            "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {why}"
+            "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
         ))
     });
     Ok(link::address(&stories::read(open?, story)?))
 }
 
-fn print_run(mut nodes: StudentPlayer, story: &str) -> Result<(), Failure> {
+fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
-        return Err(Failure::NotDone("the story is empty; it must start with: lab 3".to_string()));
+        return Err(Failure::Failed("the story is empty; it must start with: lab 3".to_string()));
     }
-    nodes.tell(story);
-    nodes.run.lines.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
-    nodes.waiting().try_for_each(|message| print(&format!("under way  {message}\n")))?;
-    for (BrokenRule { what, rule, .. }, _) in nodes.run.broken_rules() {
+    player.run_story(story);
+    player.run.lines.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
+    player.in_flight_lines().try_for_each(|message| print(&format!("under way  {message}\n")))?;
+    for (Violation { message: what, rule, .. }, _) in player.run.broken_rules() {
         print(&format!("✗ {what}\n  {rule}\n"))?;
     }
-    let failed = nodes.run.failed_claims.iter().map(|(_, why)| why);
-    let why: Vec<String> = failed.chain(&nodes.run.wrong).cloned().collect();
-    if why.is_empty() { Ok(()) } else { Err(Failure::NotDone(why.join("\n"))) }
+    let failed = player.run.failed_claims.iter().map(|(_, errors)| errors);
+    let errors: Vec<String> = failed.chain(&player.run.error).cloned().collect();
+    if errors.is_empty() { Ok(()) } else { Err(Failure::Failed(errors.join("\n"))) }
 }

@@ -14,7 +14,7 @@ mod released;
 
 /// The stories with a bug: the log that `client/wrong` keeps of each, the property that `client verify` names first,
 /// and the lines that show it.
-const WRONG: [(&str, &str, Property, &[&str]); 5] = [
+const BUGGY_STORIES: [(&str, &str, Property, &[&str]); 5] = [
     (
         "wrong-1",
         "two-votes.log",
@@ -50,14 +50,14 @@ const WRONG: [(&str, &str, Property, &[&str]); 5] = [
     ),
 ];
 
-fn logs(log: &str) -> Logs {
+fn parse_logs(log: &str) -> Logs {
     let mut reader = LogReader::new();
     reader.read("story", log.as_bytes()).unwrap();
     reader.finish()
 }
 
 /// The first broken property, and the lines that contradict each other.
-fn first_broken(logs: &Logs) -> Option<(Property, Vec<String>)> {
+fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
     let verdicts = judge(logs).verdicts;
     Property::ALL.iter().find_map(|property| {
         let Verdict::Broken(broken) = &verdicts[property] else { return None };
@@ -68,17 +68,17 @@ fn first_broken(logs: &Logs) -> Option<(Property, Vec<String>)> {
 }
 
 #[test]
-fn each_ready_story_can_be_played_and_the_judge_says_what_it_is_for() {
-    for (name, text) in PAGE {
+fn built_in_stories_play_with_the_expected_verdict() {
+    for (name, text) in PAGE_STORIES {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
         assert!(*name == "start" || text.starts_with("# ") && title(text).len() < 20, "{name} begins with its title");
-        let wanted = WRONG
+        let expected = BUGGY_STORIES
             .iter()
             .find(|(wrong, ..)| wrong == name)
             .map(|(_, _, property, lines)| (*property, lines.iter().map(|line| line.to_string()).collect()));
         let log: String = run.lines.iter().map(|line| format!("{}\n", line.text)).collect();
-        assert_eq!(first_broken(&logs(&log)), wanted, "{name}");
+        assert_eq!(first_violation(&parse_logs(&log)), expected, "{name}");
     }
 }
 
@@ -86,7 +86,7 @@ fn each_ready_story_can_be_played_and_the_judge_says_what_it_is_for() {
 #[test]
 fn each_claim_of_the_stories_holds() {
     let mut claims = 0;
-    for (name, text) in PAGE.iter().chain(SCENARIOS) {
+    for (name, text) in PAGE_STORIES.iter().chain(SCENARIOS) {
         let lab = text.lines().find(|line| line.starts_with("lab ")).expect("it has a lab");
         let plain = if lab.contains('=') { lab.to_string() } else { format!("{lab} pre-vote=off") };
         for text in [text.to_string(), text.replacen(lab, &plain, 1)] {
@@ -100,9 +100,10 @@ fn each_claim_of_the_stories_holds() {
 
 #[test]
 fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() {
-    let story = PAGE.iter().find(|(name, _)| *name == "figure8").expect("it is a ready story").1;
+    let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("it is a ready story").1;
     let until_question = story.split_once("\n? ").expect("it asks").0;
-    let run = play::story(&format!("{until_question}\n{}", branch("figure8").expect("it has another ending")));
+    let run =
+        play::story(&format!("{until_question}\n{}", alternative_ending("figure8").expect("it has another ending")));
     assert_eq!((&run.wrong, run.broken()), (&None, Vec::new()));
     for (name, text) in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
@@ -112,9 +113,9 @@ fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() 
 
 /// After a change `UPDATE_WRONG=1 cargo test --bin client wrong` rewrites them: read the difference.
 #[test]
-fn the_logs_of_the_wrong_nodes_are_those_of_their_stories() {
-    for (story, file, ..) in WRONG {
-        let text = PAGE.iter().find(|(name, _)| *name == story).expect("it is a ready story").1;
+fn wrong_logs_match_their_stories() {
+    for (story, file, ..) in BUGGY_STORIES {
+        let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("it is a ready story").1;
         let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("it asks");
         let (mut log, mut events) = (format!("{question}\n"), Vec::new());
         for play::RunLine { text, .. } in play::story(text).lines {
@@ -131,23 +132,23 @@ fn the_logs_of_the_wrong_nodes_are_those_of_their_stories() {
 
         // Without marks the judge reports the contradiction, but as "cannot be judged" and not as broken.
         let unmarked: String = events.iter().map(released::released).collect();
-        let judgement = judge(&logs(&unmarked));
+        let judgement = judge(&parse_logs(&unmarked));
         assert!(judgement.holds() && judgement.unjudged().count() > 0, "{file}, without marks: {judgement:?}");
     }
 }
 
 #[test]
-fn a_story_that_goes_wrong_shows_what_came_before() {
-    let answer = VirtualNodes.play("lab 3\ntimer 9").to_string();
-    assert!(answer.ends_with(r#""wrong":"line 2, \"timer 9\": expected a node, 1 to 3, got \"9\""}"#), "{answer}");
-    assert!(answer.contains(r#""kind":"start""#), "{answer}");
+fn invalid_story_keeps_earlier_lines() {
+    let response = VirtualNodes.play("lab 3\ntimer 9").to_string();
+    assert!(response.ends_with(r#""wrong":"line 2, \"timer 9\": expected a node, 1 to 3, got \"9\""}"#), "{response}");
+    assert!(response.contains(r#""kind":"start""#), "{response}");
 }
 
 /// The page finds the lines that decide a claim by their texts.
 #[test]
-fn a_claim_names_lines_of_the_page() {
+fn claim_refers_to_page_lines() {
     let story = "lab 3\ntimer 1\ndeliver\nput 1 \"pets\" \"cat\"\ndeliver\nread 1 \"pets\"\ndeliver\n";
-    for (claim, holds, decides, why) in [
+    for (claim, holds, deciding_line, reason) in [
         ("see client: put \"pets\" ok", true, r#" web put \"pets\" \"cat\": ok 2@1""#, "null"),
         ("see client: read \"cat\"", true, r#" web read \"pets\": \"cat\"""#, "null"),
         ("never 2: LEADER", true, "[]", "null"),
@@ -159,11 +160,11 @@ fn a_claim_names_lines_of_the_page() {
             r#""node_2 logged no matching line; closest line: "#,
         ),
     ] {
-        let answer = VirtualNodes.play(&format!("{story}{claim}")).to_string();
-        let (before, data) = answer.split_once(r#""kind":"claim""#).unwrap();
+        let response = VirtualNodes.play(&format!("{story}{claim}")).to_string();
+        let (before, data) = response.split_once(r#""kind":"claim""#).unwrap();
         assert!(data.contains(&format!(r#""holds":{holds},"#)), "{data}");
         let (lines, rest) = data.split_once(r#""lines":"#).unwrap().1.split_once(r#","why":"#).unwrap();
-        assert!(lines.contains(decides) && rest.starts_with(why), "{data}");
+        assert!(lines.contains(deciding_line) && rest.starts_with(reason), "{data}");
         let raw = lines.trim_matches(['[', ']']);
         assert!(before.contains(&format!(r#""raw":{raw}"#)), "{lines} is no line above");
     }
@@ -182,8 +183,8 @@ fn the_manual_has_all_commands() {
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), does.join(" | "));
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
-    for promise in Property::ALL {
-        let row = format!("| `{}` | {promise} |", promise.short());
+    for property in Property::ALL {
+        let row = format!("| `{}` | {property} |", property.short());
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for is_client in [false, true] {

@@ -13,19 +13,19 @@ use raft_lab::text::random::Random;
 fn api() -> Api {
     let cluster = Cluster::parse("127.0.0.1:1,127.0.0.1:2").unwrap();
     let options = Options { cluster, timeout: Duration::from_millis(1), audience: Audience::Http };
-    Api { node: NodeId(1), shared: Arc::new(Gateway::new(options, Vec::new(), Arc::new(Tape::new()))) }
+    Api { node: NodeId(1), gateway: Arc::new(Gateway::new(options, Vec::new(), Arc::new(Tape::new()))) }
 }
 
 #[test]
-fn percent_encoding_is_undone_or_refused() {
-    assert_eq!(percent_decoded("a%2Fb%20c%C3%a9+").as_deref(), Some("a/b cé+"));
-    for wrong in ["%", "%2", "%2x", "a%", "%ff", "%C3", "%+1"] {
-        assert_eq!(percent_decoded(wrong), None, "{wrong}");
+fn percent_encoding_is_decoded_or_rejected() {
+    assert_eq!(percent_decode("a%2Fb%20c%C3%a9+").as_deref(), Some("a/b cé+"));
+    for invalid in ["%", "%2", "%2x", "a%", "%ff", "%C3", "%+1"] {
+        assert_eq!(percent_decode(invalid), None, "{invalid}");
     }
 }
 
 #[test]
-fn paths_are_known_or_refused() {
+fn paths_are_routed_or_rejected() {
     let routed = |path: &str| route(path).map_err(|response| response.status);
     assert_eq!(routed("/keys/a%2Fb"), Ok(Route::Key("a/b".to_string())));
     assert_eq!(routed("/keys"), Ok(Route::Keys));
@@ -42,7 +42,7 @@ fn paths_are_known_or_refused() {
 /// Every readable request is admitted, or refused with words that are JSON. No node is needed: the service refuses
 /// these bodies before it asks one.
 #[test]
-fn no_request_makes_it_panic() {
+fn mutated_requests_never_panic() {
     let seeds = [
         "GET /keys/a%2Fb?consistency=local HTTP/1.1\r\nHost: [::1]:8080\r\n\r\n",
         "HEAD http://localhost:1/admin/status/explain HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost:1\r\n\r\n",
@@ -68,7 +68,7 @@ fn no_request_makes_it_panic() {
                 Ok(admitted) if head.method == "POST" => api.answer(&head, bytes[end..].to_vec(), admitted),
                 Ok(_) => Response::new(200, "{}".to_string()),
             };
-            assert!(Json::read(&response.body).is_ok(), "{head:?}: {}", response.body);
+            assert!(Json::parse(&response.body).is_ok(), "{head:?}: {}", response.body);
             *seen.entry(response.status).or_insert(0) += 1;
         }
     }

@@ -6,10 +6,10 @@ use std::time::Instant;
 
 use super::nodes::{Nodes, RaftNodes};
 use super::pool::{Pool, WriterPool};
-use super::revive::Revive;
+use super::restart::Restarter;
+use crate::net::pages::PageReader;
 use crate::page::play::{Player, VirtualNodes};
 use crate::page::tape::Tape;
-use crate::reach::pages::Pages;
 use crate::terminal::options::Options;
 
 /// Where the lines of the page come from.
@@ -29,18 +29,18 @@ pub struct Gateway {
     pub hosts: Vec<String>,
     pub tape: Arc<Tape>,
     pub source: Source,
-    pub revive: Revive,
+    pub restarter: Restarter,
     /// They carry out what the page's buttons ask for.
     pub nodes: Box<dyn Nodes>,
     /// Plays one story at a time, so that many requests do not take more than one processor.
     pub player: Mutex<Box<dyn Player>>,
     pub writers: WriterPool,
     /// Idle connections for reads: from one node, or from the leader.
-    pub readers: Pool<Pages>,
+    pub readers: Pool<PageReader>,
     /// The strings of the page that are not appended yet, and when each came.
-    pub sending: Mutex<VecDeque<(Arc<str>, Instant)>>,
+    pub append_queue: Mutex<VecDeque<(Arc<str>, Instant)>>,
     /// Held while a split vote is under way.
-    pub splitting: Mutex<()>,
+    pub split_vote_lock: Mutex<()>,
 }
 
 impl Gateway {
@@ -52,12 +52,12 @@ impl Gateway {
             hosts,
             tape,
             source: Source::Live,
-            revive: Revive::ByHand,
+            restarter: Restarter::Manual,
             player: Mutex::new(Box::new(VirtualNodes)),
             writers: Pool::default(),
             readers: Pool::default(),
-            sending: Mutex::default(),
-            splitting: Mutex::default(),
+            append_queue: Mutex::default(),
+            split_vote_lock: Mutex::default(),
         }
     }
 }

@@ -10,16 +10,17 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::Failure;
 
 /// The default port of node 1.
-const HTTP_BASE: u16 = 8080;
+const DEFAULT_BASE_PORT: u16 = 8080;
 /// How many other base ports to try if 8080 is in use.
-const OTHER_BASES: u64 = 10;
+const FALLBACK_BASE_PORTS: u64 = 10;
 /// The most names of `--host`.
 const MAX_HOSTS: usize = 16;
 
 pub fn bind_address(arguments: &Arguments) -> Result<IpAddr, Failure> {
-    let Some(given) = arguments.value("--bind") else { return Ok(Ipv4Addr::LOCALHOST.into()) };
-    let wrong = || Failure::Usage(format!("--bind: expected an address like 127.0.0.1 or 0.0.0.0, got {given:?}"));
-    given.parse().map_err(|_| wrong())
+    let Some(value) = arguments.value("--bind") else { return Ok(Ipv4Addr::LOCALHOST.into()) };
+    let usage_error =
+        || Failure::Usage(format!("--bind: expected an address like 127.0.0.1 or 0.0.0.0, got {value:?}"));
+    value.parse().map_err(|_| usage_error())
 }
 
 /// A listener for each node, or a failure that names the port and the flag.
@@ -28,13 +29,15 @@ pub fn listen(
     arguments: &Arguments,
     address: IpAddr,
 ) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
-    let highest = u64::from(u16::MAX) + 1 - nodes.len() as u64;
-    let chosen = arguments.number("--http-base", 1, highest)?;
-    let mut base = chosen.unwrap_or(u64::from(HTTP_BASE));
+    let max_base_port = u64::from(u16::MAX) + 1 - nodes.len() as u64;
+    let chosen = arguments.number("--http-base", 1, max_base_port)?;
+    let mut base = chosen.unwrap_or(u64::from(DEFAULT_BASE_PORT));
     loop {
         match listen_from(&nodes, base, address) {
             // The user has not chosen these ports, so others will do.
-            Err(Failure::NotDone(_)) if chosen.is_none() && base < u64::from(HTTP_BASE) + 10 * OTHER_BASES => {
+            Err(Failure::Failed(_))
+                if chosen.is_none() && base < u64::from(DEFAULT_BASE_PORT) + 10 * FALLBACK_BASE_PORTS =>
+            {
                 base += 10
             }
             bound => return bound,
@@ -45,17 +48,17 @@ pub fn listen(
 fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
     let bound = nodes.iter().zip(base..).map(|(node, port)| {
         // `number` has checked that all of them are ports.
-        let place = SocketAddr::new(address, port as u16);
-        let listener = TcpListener::bind(place).map_err(|error| {
-            let why = match error.kind() {
+        let socket = SocketAddr::new(address, port as u16);
+        let listener = TcpListener::bind(socket).map_err(|error| {
+            let reason = match error.kind() {
                 io::ErrorKind::AddrNotAvailable => {
                     return Failure::Usage(format!("--bind: {address} is not an address of this machine"));
                 }
                 io::ErrorKind::AddrInUse => "address already in use".to_string(),
                 _ => error.to_string(),
             };
-            Failure::NotDone(format!(
-                "cannot listen on {place} for {node}: {why}; help: choose other ports with --http-base (now {base})"
+            Failure::Failed(format!(
+                "cannot listen on {socket} for {node}: {reason}; help: choose other ports with --http-base (now {base})"
             ))
         });
         Ok((*node, listener?))
@@ -64,13 +67,13 @@ fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(Node
 }
 
 /// The names of `--host`.
-pub fn hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
-    let given = arguments.value("--host").map(|names| names.split(',').collect::<Vec<_>>()).unwrap_or_default();
-    if given.len() > MAX_HOSTS {
-        return Err(Failure::Usage(format!("--host: expected at most {MAX_HOSTS} names, got {}", given.len())));
+pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
+    let value = arguments.value("--host").map(|names| names.split(',').collect::<Vec<_>>()).unwrap_or_default();
+    if value.len() > MAX_HOSTS {
+        return Err(Failure::Usage(format!("--host: expected at most {MAX_HOSTS} names, got {}", value.len())));
     }
-    match given.iter().find(|name| check_address(&format!("{name}:80")).is_err()) {
-        None => Ok(given.into_iter().map(str::to_string).collect()),
+    match value.iter().find(|name| check_address(&format!("{name}:80")).is_err()) {
+        None => Ok(value.into_iter().map(str::to_string).collect()),
         Some(name) => {
             Err(Failure::Usage(format!("--host: expected names without a port, like lab.example, got {name:?}")))
         }
@@ -78,7 +81,7 @@ pub fn hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
 }
 
 /// The address of the page. A browser cannot open 0.0.0.0.
-pub fn page(listeners: &[(NodeId, TcpListener)]) -> String {
-    let place = listeners.first().and_then(|(_, listener)| listener.local_addr().ok());
-    place.map(|place| format!("http://{place}/").replace("0.0.0.0", "localhost")).unwrap_or_default()
+pub fn page_url(listeners: &[(NodeId, TcpListener)]) -> String {
+    let socket = listeners.first().and_then(|(_, listener)| listener.local_addr().ok());
+    socket.map(|socket| format!("http://{socket}/").replace("0.0.0.0", "localhost")).unwrap_or_default()
 }

@@ -7,7 +7,7 @@ use raft_lab::session::endpoints::Whom;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::EntryId;
 
-use crate::reach::writer::Writer;
+use crate::net::writer::Writer;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
@@ -28,19 +28,19 @@ impl<T> Default for Pool<T> {
 
 impl<T> Pool<T> {
     /// Takes the one that was used last, of those that fit.
-    pub fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
+    pub fn take(&self, predicate: impl Fn(&T) -> bool) -> Option<T> {
         let mut idle = unpoisoned(self.0.lock());
-        let at = idle.iter().rposition(fits)?;
-        Some(idle.remove(at))
+        let index = idle.iter().rposition(predicate)?;
+        Some(idle.remove(index))
     }
 
     /// If there are too many, the one that was used longest ago makes room: perhaps nobody needs its kind any more.
-    pub fn keep(&self, one: T) {
+    pub fn put(&self, item: T) {
         let mut idle = unpoisoned(self.0.lock());
         if idle.len() == MAX_IDLE {
             idle.remove(0);
         }
-        idle.push(one);
+        idle.push(item);
     }
 }
 
@@ -51,8 +51,8 @@ impl WriterPool {
         let idle = self.take(|writer| writer.is_for(options, whom));
         let mut writer = idle.unwrap_or_else(|| Writer::independent(options, whom));
         // After a failure the session is not used again: its next number would have to wait for this one.
-        let id = writer.write(change).map_err(|failure| (failure, writer.may_still_come()))?;
-        self.keep(writer);
+        let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
+        self.put(writer);
         Ok(id)
     }
 }
@@ -62,10 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_that_nobody_needs_make_room() {
+    fn full_pool_evicts_least_recently_used() {
         let idle = Pool::default();
-        (0..2 * MAX_IDLE).for_each(|_| idle.keep("seldom"));
-        idle.keep("often");
+        (0..2 * MAX_IDLE).for_each(|_| idle.put("seldom"));
+        idle.put("often");
         assert_eq!(idle.take(|kind| *kind == "often"), Some("often"));
         assert_eq!(idle.0.lock().unwrap().len(), MAX_IDLE - 1);
     }

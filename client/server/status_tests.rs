@@ -11,7 +11,7 @@ const LEADER: &str = "status node=node_2 role=leader term=1 leader=node_2 last=6
     snapshot=4@1 log-len=2 log-bytes=200 snapshot-bytes=300 keys=1 peers=node_1:up,node_3:down \
     progress=node_1:7:6,node_3:5:4 heard=0.012 size=3 uptime=618.9 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=0 sent-bytes=0 queue=0";
-const ALONE: &str = "status node=node_1 role=pre-candidate term=8 leader=none last=7@8 commit=6 applied=5 \
+const ISOLATED: &str = "status node=node_1 role=pre-candidate term=8 leader=none last=7@8 commit=6 applied=5 \
     leader-commit=6 snapshot=0@0 log-len=7 log-bytes=200 snapshot-bytes=0 keys=1 peers=node_2:down,node_3:down \
     progress=none heard=never size=3 uptime=12.0 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=0 sent-bytes=0 queue=0";
@@ -23,28 +23,32 @@ fn status(line: &str) -> NodeStatus {
     }
 }
 
-fn shown(status: &NodeStatus) -> (String, Vec<(String, String)>) {
+fn render(status: &NodeStatus) -> (String, Vec<(String, String)>) {
     let cluster = Cluster::of_size(3).unwrap();
-    let view = View {
+    let view = StatusView {
         status: status.clone(),
         syncing: Some(Duration::ZERO),
         election_timeout: Duration::from_secs(6),
         cluster: &cluster,
     };
-    let why = view.fields().map(|field| (field.name, field.why));
-    (view.json().to_string(), why.collect())
+    let explanation = view.fields().map(|field| (field.name, field.explanation));
+    (view.json().to_string(), explanation.collect())
 }
 
-fn why(status: &NodeStatus, name: &str) -> String {
-    let (_, all) = shown(status);
-    all.into_iter().find(|(known, _)| known == name).map(|(_, why)| why).unwrap_or_else(|| panic!("no {name}"))
+fn explanation(status: &NodeStatus, name: &str) -> String {
+    let (_, fields) = render(status);
+    fields
+        .into_iter()
+        .find(|(field_name, _)| field_name == name)
+        .map(|(_, explanation)| explanation)
+        .unwrap_or_else(|| panic!("no {name}"))
 }
 
 #[test]
-fn the_names_and_their_order_are_the_reports() {
+fn field_names_and_order_match_the_assignment() {
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(
-        shown(&status(LEADER)).0,
+        render(&status(LEADER)).0,
         format!(
             "{{\"version\":\"{version}\",\"revision\":\"deprecated\",\"self\":\"node_2:1234\",\"state\":2,\
              \"leader\":\"node_2:1234\",\"has_quorum\":true,\"partner_nodes_count\":2,\
@@ -56,18 +60,21 @@ fn the_names_and_their_order_are_the_reports() {
              \"syncing_seconds\":0.0}}"
         )
     );
-    let alone = shown(&status(ALONE)).0;
+    let isolated = render(&status(ISOLATED)).0;
     for part in
         ["\"state\":1,\"leader\":null,\"has_quorum\":false,", "\"next_node_idx_count\":0,\"match_idx_count\":0,"]
     {
-        assert!(alone.contains(part), "{part} is not in {alone}");
+        assert!(isolated.contains(part), "{part} is not in {isolated}");
     }
 }
 
 #[test]
-fn sentences_say_why_the_value_is_what_it_is_now() {
+fn explanations_reflect_the_current_state() {
     let leader = status(LEADER);
-    assert_eq!(why(&leader, "log_len"), "log_len is 2 although commit_idx is 6: entries up to 4 are in the snapshot");
+    assert_eq!(
+        explanation(&leader, "log_len"),
+        "log_len is 2 although commit_idx is 6: entries up to 4 are in the snapshot"
+    );
     for (name, part) in [
         ("state", "2, leader: at least 2 of 3 nodes voted for node_2 in term 1"),
         ("leader", "last heard from a majority 0.0 s ago"),
@@ -79,10 +86,10 @@ fn sentences_say_why_the_value_is_what_it_is_now() {
         ("match_idx_server_node_3:1234", "node_3 has acknowledged entries up to 4: 2 of those up to 6 are missing"),
         ("leader_commit_idx", "its own commit_idx"),
     ] {
-        let why = why(&leader, name);
-        assert!(why.contains(part), "{name}: {why}");
+        let explanation = explanation(&leader, name);
+        assert!(explanation.contains(part), "{name}: {explanation}");
     }
-    let alone = status(ALONE);
+    let isolated = status(ISOLATED);
     for (name, part) in [
         ("state", "before it leaves term 8"),
         (
@@ -96,21 +103,21 @@ fn sentences_say_why_the_value_is_what_it_is_now() {
         ("next_node_idx_count", "node_1 is a pre-candidate"),
         ("match_idx_count", "node_1 is a pre-candidate"),
     ] {
-        let why = why(&alone, name);
-        assert!(why.contains(part), "{name}: {why}");
+        let explanation = explanation(&isolated, name);
+        assert!(explanation.contains(part), "{name}: {explanation}");
     }
 }
 
 #[test]
-fn a_connected_leader_has_no_quorum_without_answers_or_with_a_hung_disk() {
+fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
     let cluster = Cluster::of_size(3).unwrap();
     let quorum = |heard, syncing, election_timeout| {
         let status = NodeStatus { heard: Some(Duration::from_millis(heard)), ..status(LEADER) };
         let (syncing, election_timeout) =
             (Some(Duration::from_millis(syncing)), Duration::from_millis(election_timeout));
-        let view = View { status, syncing, election_timeout, cluster: &cluster };
-        assert!(view.quorum().starts_with(&view.has_quorum().to_string()));
-        view.quorum()
+        let view = StatusView { status, syncing, election_timeout, cluster: &cluster };
+        assert!(view.explain_quorum().starts_with(&view.has_quorum().to_string()));
+        view.explain_quorum()
     };
     assert!(quorum(5900, 900, 6000).starts_with("true"));
     assert!(quorum(700, 0, 600).contains("but it has not heard from a majority for 0.7 s"));
@@ -119,17 +126,20 @@ fn a_connected_leader_has_no_quorum_without_answers_or_with_a_hung_disk() {
 
 /// Each field has a sentence for every combination of role, leader and indexes.
 #[test]
-fn every_state_has_its_sentences() {
+fn every_state_has_explanations() {
     for role in Role::ALL {
         for leader in [None, Some(NodeId(1)), Some(NodeId(2))] {
             for (snapshot, last, commit) in [(0, 0, 0), (0, 3, 2), (3, 3, 3), (4, 6, 6), (1, 9, 1)] {
-                let mut one = status(if role == Role::Leader { LEADER } else { ALONE });
-                (one.role, one.leader) = (role, leader);
-                one.snapshot = EntryId::new(snapshot, 1);
-                one.last = EntryId::new(last, 1);
-                (one.log_len, one.commit, one.applied) = (last - snapshot, commit, commit);
-                for (name, why) in shown(&one).1 {
-                    assert!(why.len() > 10 && !why.ends_with('.') && !why.contains("  "), "{name}: {why}");
+                let mut node_status = status(if role == Role::Leader { LEADER } else { ISOLATED });
+                (node_status.role, node_status.leader) = (role, leader);
+                node_status.snapshot = EntryId::new(snapshot, 1);
+                node_status.last = EntryId::new(last, 1);
+                (node_status.log_len, node_status.commit, node_status.applied) = (last - snapshot, commit, commit);
+                for (name, explanation) in render(&node_status).1 {
+                    assert!(
+                        explanation.len() > 10 && !explanation.ends_with('.') && !explanation.contains("  "),
+                        "{name}: {explanation}"
+                    );
                 }
             }
         }

@@ -34,27 +34,31 @@ pub fn lesson(name: &str) -> Option<&'static str> {
 
 /// The name of the level that a story plays, and its fewest moves. The error says why it plays none.
 pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
-    let played = commands(text);
-    let words = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-    if goals(&played) == 0 {
-        let is_level = LEVELS.iter().any(|(_, level)| words.starts_with('#') && title(level) == title(words));
-        return Err(match title(words) {
+    let submitted = parse_commands(text);
+    let first_line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    if count_goals(&submitted) == 0 {
+        let is_level = LEVELS.iter().any(|(_, level)| first_line.starts_with('#') && title(level) == title(first_line));
+        return Err(match title(first_line) {
             level if is_level => format!("the link is incomplete: the goal of the level {} is missing", shorten(level)),
-            other if words.starts_with('#') => format!("not a level, but the story {}", shorten(other)),
+            other if first_line.starts_with('#') => format!("not a level, but the story {}", shorten(other)),
             _ => "not a level: the story has no goal".to_string(),
         });
     }
-    let levels = || LEVELS.iter().map(|(name, text)| (*name, title(text), commands(text)));
-    let plays = |given: &[Line]| same(given, &played) == given.len() && goals(given) == goals(&played);
-    if let Some((name, _, given)) = levels().find(|(.., given)| plays(given)) {
+    let levels = || LEVELS.iter().map(|(name, text)| (*name, title(text), parse_commands(text)));
+    let is_match = |level_lines: &[Line]| {
+        common_prefix_len(level_lines, &submitted) == level_lines.len()
+            && count_goals(level_lines) == count_goals(&submitted)
+    };
+    if let Some((name, _, level_lines)) = levels().find(|(.., level_lines)| is_match(level_lines)) {
         let fewest = |line: &Line| if let Instruction::Goal(fewest, _) = line.says { fewest } else { None };
-        return Ok((name, given.last().and_then(fewest)));
+        return Ok((name, level_lines.last().and_then(fewest)));
     }
-    let nearness =
-        |(_, title, given): &(_, &str, Vec<Line>)| (words.starts_with(&format!("# {title}:")), same(given, &played));
-    let (name, _, given) = levels().max_by_key(nearness).ok_or("there are no levels")?;
-    let other = &played[same(&given, &played).min(played.len() - 1)];
-    Err(match given.get(same(&given, &played)) {
+    let similarity = |(_, title, level_lines): &(_, &str, Vec<Line>)| {
+        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level_lines, &submitted))
+    };
+    let (name, _, level_lines) = levels().max_by_key(similarity).ok_or("there are no levels")?;
+    let other = &submitted[common_prefix_len(&level_lines, &submitted).min(submitted.len() - 1)];
+    Err(match level_lines.get(common_prefix_len(&level_lines, &submitted)) {
         Some(line) => {
             format!("not the level {name}: it has {} instead of {}", shorten(&other.words), shorten(&line.words))
         }
@@ -63,22 +67,22 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
 }
 
 /// The lines of a story without its comments and questions.
-fn commands(text: &str) -> Vec<Line> {
+fn parse_commands(text: &str) -> Vec<Line> {
     let lines = Story::read(text).lines.into_iter();
     lines.filter(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..))).collect()
 }
 
-fn goals(lines: &[Line]) -> usize {
+fn count_goals(lines: &[Line]) -> usize {
     lines.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
 }
 
 /// How many lines at the beginning are equal.
-fn same(one: &[Line], other: &[Line]) -> usize {
-    let is_same = |(one, other): &(&Line, &Line)| match (&one.says, &other.says) {
-        (Instruction::Goal(_, one), Instruction::Goal(_, other)) => one == other,
-        (one, other) => one == other,
+fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
+    let is_same = |(left, right): &(&Line, &Line)| match (&left.says, &right.says) {
+        (Instruction::Goal(_, left), Instruction::Goal(_, right)) => left == right,
+        (left, right) => left == right,
     };
-    one.iter().zip(other).take_while(is_same).count()
+    left.iter().zip(right).take_while(is_same).count()
 }
 
 #[cfg(test)]
@@ -88,22 +92,22 @@ mod tests {
 
     /// Students keep links, and teachers collect them: each plays its level, also after a text was corrected.
     #[test]
-    fn the_first_link_of_each_level_still_plays_it() {
+    fn original_links_still_match_their_levels() {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
         for ((name, _), address) in LEVELS.iter().zip(links) {
-            let story = link::find(address, &[LEVELS]).unwrap();
+            let story = link::resolve(address, &[LEVELS]).unwrap();
             assert_eq!(find(&story).map(|(level, _)| level), Ok(*name), "{address}");
-            let (words, rest) = story.split_once('\n').unwrap();
-            let corrected = format!("{}\n{rest}", words.replace(": ", ": Once more. "));
+            let (first_line, rest) = story.split_once('\n').unwrap();
+            let corrected = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
             assert_eq!(find(&corrected).map(|(level, _)| level), Ok(*name));
         }
     }
 
     #[test]
-    fn what_is_no_level_is_named() {
+    fn error_explains_why_a_story_is_not_a_level() {
         let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("it is a level").1;
-        for (story, why) in [
+        for (story, expected) in [
             ("lab 3\ntimer 1".to_string(), "the story has no goal"),
             ("# Figure 8: x\nlab 3".to_string(), "not a level, but the story \"Figure 8\""),
             ("# Twins: x\nlab 3".to_string(), "the link is incomplete"),
@@ -115,8 +119,8 @@ mod tests {
             ),
             (format!("{twins}goal see LEADER"), "not the level twins: it has one more goal"),
         ] {
-            let said = find(&story).unwrap_err();
-            assert!(said.contains(why), "{story}: {said}");
+            let error = find(&story).unwrap_err();
+            assert!(error.contains(expected), "{story}: {error}");
         }
         assert_eq!(
             find(&twins.replace("goal 6", "goal 60")),

@@ -6,78 +6,79 @@
 use super::NamedStory;
 
 /// Invisible characters that some programs put into long words, so that a line can break there.
-pub const INVISIBLE: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
+pub const INVISIBLE_CHARS: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
 /// The first word of a link that holds a story.
-pub const STORY: &str = "story.";
+pub const STORY_PREFIX: &str = "story.";
 
 /// The lines of a story as its link has them.
-pub fn codes(story: &str) -> Vec<String> {
-    story.lines().map(str::trim).filter(|line| !line.is_empty()).map(code).collect()
+pub fn encode_lines(story: &str) -> Vec<String> {
+    story.lines().map(str::trim).filter(|line| !line.is_empty()).map(encode_line).collect()
 }
 
 /// Encodes a line. `-` and `_` stay only before a letter or digit, so a link never ends with them.
-fn code(line: &str) -> String {
-    let (mut coded, mut rest) = (String::new(), line.as_bytes());
+fn encode_line(line: &str) -> String {
+    let (mut encoded, mut rest) = (String::new(), line.as_bytes());
     while let [byte, after @ ..] = rest {
         rest = after;
-        let goes_on = after.first().is_some_and(u8::is_ascii_alphanumeric);
-        let is_code = after.len() > 1 && after[..2].iter().all(u8::is_ascii_hexdigit);
+        let next_is_alphanumeric = after.first().is_some_and(u8::is_ascii_alphanumeric);
+        let looks_like_escape = after.len() > 1 && after[..2].iter().all(u8::is_ascii_hexdigit);
         match byte {
             b'-' if after.len() > 1 && after[0] == b'>' => {
-                coded.push_str("-to-");
+                encoded.push_str("-to-");
                 rest = &after[1..];
             }
-            b'-' if goes_on && !after.starts_with(b"to-") => coded.push('-'),
-            b'_' if goes_on && !is_code => coded.push('_'),
-            b' ' if !after.starts_with(b" ") => coded.push('.'),
-            _ if byte.is_ascii_alphanumeric() => coded.push(char::from(*byte)),
-            _ => coded.push_str(&format!("_{byte:02X}")),
+            b'-' if next_is_alphanumeric && !after.starts_with(b"to-") => encoded.push('-'),
+            b'_' if next_is_alphanumeric && !looks_like_escape => encoded.push('_'),
+            b' ' if !after.starts_with(b" ") => encoded.push('.'),
+            _ if byte.is_ascii_alphanumeric() => encoded.push(char::from(*byte)),
+            _ => encoded.push_str(&format!("_{byte:02X}")),
         }
     }
-    coded
+    encoded
 }
 
 /// The link to a story, after `#`.
 pub fn address(story: &str) -> String {
-    match codes(story) {
+    match encode_lines(story) {
         lines if lines.is_empty() => "start".to_string(),
-        lines => format!("{STORY}{}", lines.join("..")),
+        lines => format!("{STORY_PREFIX}{}", lines.join("..")),
     }
 }
 
-/// The story of a link, which is the text after `#`: an encoded story, or the name of one of the `named` stories.
+/// The story of a link, which is the text after `#`: an encoded story, or the name of one of the `builtin` stories.
 /// `None`: the link is damaged.
-pub fn find(address: &str, named: &[&[NamedStory]]) -> Option<String> {
+pub fn resolve(address: &str, builtin: &[&[NamedStory]]) -> Option<String> {
     // Some programs encode its characters, and a sentence around the link may add others.
-    let plain = decoded(address.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE, "");
+    let plain = decode_escapes(address.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
     let plain = plain.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
-    if let Some((_, text)) = named.iter().copied().flatten().find(|(name, _)| *name == plain) {
+    if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == plain) {
         return Some(text.to_string());
     }
-    let Some(coded) = plain.strip_prefix(STORY) else { return earlier(address) };
-    let lines = coded.split("..").map(|line| decoded(line.replace("-to-", "->").replace('.', " ").as_bytes(), b'_'));
+    let Some(encoded) = plain.strip_prefix(STORY_PREFIX) else { return decode_legacy(address) };
+    let lines =
+        encoded.split("..").map(|line| decode_escapes(line.replace("-to-", "->").replace('.', " ").as_bytes(), b'_'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
 /// The story of a link from an earlier version, like `lab+3;timer+1;deliver+1~2`.
-fn earlier(address: &str) -> Option<String> {
-    let signs = |line: &str| line.replace('+', " ").replace('~', "->").replace('\'', "\"");
-    let lines = address.split(';').map(|line| decoded(signs(line).as_bytes(), b'%'));
+fn decode_legacy(address: &str) -> Option<String> {
+    let unescape = |line: &str| line.replace('+', " ").replace('~', "->").replace('\'', "\"");
+    let lines = address.split(';').map(|line| decode_escapes(unescape(line).as_bytes(), b'%'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
 /// Decodes a text in which this sign and two hexadecimal digits stand for a byte. `None`: the result is not UTF-8.
-pub fn decoded(coded: &[u8], sign: u8) -> Option<String> {
-    String::from_utf8(decoded_bytes(coded, sign)).ok()
+pub fn decode_escapes(encoded: &[u8], escape: u8) -> Option<String> {
+    String::from_utf8(decode_escaped_bytes(encoded, escape)).ok()
 }
 
-pub fn decoded_bytes(mut coded: &[u8], sign: u8) -> Vec<u8> {
+pub fn decode_escaped_bytes(mut encoded: &[u8], escape: u8) -> Vec<u8> {
     let mut bytes = Vec::new();
-    while let [first, after @ ..] = coded {
-        let digits = after.get(..2).filter(|digits| *first == sign && digits.iter().all(u8::is_ascii_hexdigit));
+    while let [first, after @ ..] = encoded {
+        let digits = after.get(..2).filter(|digits| *first == escape && digits.iter().all(u8::is_ascii_hexdigit));
         let byte = digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
         bytes.push(byte.unwrap_or(*first));
-        coded = if byte.is_some() { &after[2..] } else { after };
+        encoded = if byte.is_some() { &after[2..] } else { after };
     }
     bytes
 }
@@ -87,12 +88,12 @@ mod tests {
     use super::*;
 
     fn story(address: &str) -> Option<String> {
-        find(address, &[])
+        resolve(address, &[])
     }
 
     /// Terminals, mail programs, wikis and chats cut off a link at other signs, or write them in another way.
     #[test]
-    fn a_story_is_a_link_of_letters_digits_and_three_signs() {
+    fn links_use_only_alphanumerics_dot_dash_and_underscore() {
         for (text, link) in [
             ("lab 3 pre-vote=off\ndeliver 1->2.3", "lab.3.pre-vote_3Doff..deliver.1-to-2_2E3"),
             ("# node_1 leads.", "_23.node_1.leads_2E"),
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_of_an_earlier_version_opens_its_story() {
+    fn legacy_links_still_decode() {
         let link = "lab+3+pre-vote=off;deliver+1~2;append+1+'it%27s+100%25+(mine)%3B+a%7Eb+%C3%BC%253B'";
         let text = "lab 3 pre-vote=off\ndeliver 1->2\nappend 1 \"it's 100% (mine); a~b ü%3B\"";
         assert_eq!(story(link).as_deref(), Some(text));

@@ -10,12 +10,12 @@ use raft_lab::types::NodeId;
 use super::shell::this_program;
 
 /// How to mount the user's files, for any command.
-const MOUNT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
+const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
 /// On Linux a mounted file keeps its owner.
-const USER: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
+const USER_HINT: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 
 /// Does this program run in one of our images? `Dockerfile` and `client/exam/Dockerfile` set the variable.
-pub fn is_here() -> bool {
+pub fn in_container() -> bool {
     env::var_os("RAFT_LAB_IMAGE").is_some()
 }
 
@@ -29,15 +29,15 @@ pub enum Runner {
 impl Runner {
     /// `client cluster` runs its nodes on loopback. Those of Compose have names.
     pub fn of(cluster: &Cluster) -> Runner {
-        let is_near = |address: &str| address.starts_with("127.") || address.starts_with("localhost:");
-        match cluster.members().all(|(_, address)| is_near(address)) {
+        let is_loopback = |address: &str| address.starts_with("127.") || address.starts_with("localhost:");
+        match cluster.members().all(|(_, address)| is_loopback(address)) {
             true => Runner::ClientCluster,
             false => Runner::Compose,
         }
     }
 
     /// How to start these nodes.
-    pub fn start(self, nodes: &[NodeId]) -> String {
+    pub fn start_hint(self, nodes: &[NodeId]) -> String {
         self.command("start", nodes)
     }
 
@@ -56,7 +56,7 @@ impl Runner {
     }
 
     /// How to type this command of the client.
-    pub fn client(self, command: &str) -> String {
+    pub fn client_command(self, command: &str) -> String {
         match self {
             Runner::Compose => format!("docker exec lab client {command}"),
             Runner::ClientCluster => format!("{} {command}", this_program()),
@@ -65,17 +65,17 @@ impl Runner {
 }
 
 /// Why a file or folder that the user names cannot be opened.
-pub fn why(error: &io::Error) -> String {
-    why_with(error, MOUNT)
+pub fn explain_error(error: &io::Error) -> String {
+    explain_error_with(error, MOUNT_HINT)
 }
 
 /// The same for a command whose files are mounted in another way.
-pub fn why_with(error: &io::Error, mount: &str) -> String {
+pub fn explain_error_with(error: &io::Error, mount: &str) -> String {
     match error.kind() {
-        ErrorKind::NotFound if is_here() => {
+        ErrorKind::NotFound if in_container() => {
             format!("{error}. This is a container, so it sees only mounted files. {mount}")
         }
-        ErrorKind::PermissionDenied if is_here() => format!("{error}. {USER}"),
+        ErrorKind::PermissionDenied if in_container() => format!("{error}. {USER_HINT}"),
         _ => error.to_string(),
     }
 }
@@ -85,10 +85,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fix_is_what_the_user_can_type() {
+    fn hints_match_the_runner() {
         let hints = |list: &str| {
             let runner = Runner::of(&Cluster::parse(list).unwrap_or_else(|why| panic!("{why}")));
-            (runner.start(&[NodeId(1), NodeId(3)]), runner.client("heal"))
+            (runner.start_hint(&[NodeId(1), NodeId(3)]), runner.client_command("heal"))
         };
         let (start, heal) = hints("node_1:1234,node_2:1234,node_3:1234");
         assert_eq!([&*start, &heal], ["run `docker container start node_1 node_3`", "docker exec lab client heal"]);

@@ -15,22 +15,22 @@ use super::container;
 use super::output::{Failure, print};
 
 /// How many bytes at the beginning of an existing file are compared with what the command writes.
-const HEAD: u64 = 4096;
+const HEAD_BYTES: u64 = 4096;
 
 /// The byte order mark.
-const MARK: char = '\u{feff}';
+const BOM: char = '\u{feff}';
 
 /// The kind of file that a flag writes.
-pub struct OutputFile {
+pub struct OutputKind {
     pub flag: &'static str,
     /// What an error calls such a file, like `a table of client exam`.
     pub name: &'static str,
     /// Is this the beginning of such a file, from any version of this program?
-    pub begins: fn(&str) -> bool,
+    pub matches_head: fn(&str) -> bool,
 }
 
 /// A file that is being written.
-pub struct Written {
+pub struct OutputWriter {
     flag: &'static str,
     name: String,
     destination: Destination,
@@ -38,7 +38,7 @@ pub struct Written {
 
 enum Destination {
     /// Standard output.
-    Output,
+    Stdout,
     /// A pipe or a device. It is opened with the first text, since that may wait for a reader.
     Device(PathBuf, Option<File>),
     /// A file that did not exist, or was empty.
@@ -51,75 +51,75 @@ enum Destination {
 struct New {
     path: PathBuf,
     file: File,
-    was_there: bool,
+    existed: bool,
 }
 
 impl Drop for New {
     fn drop(&mut self) {
-        if !self.was_there && self.file.metadata().is_ok_and(|found| found.len() == 0) {
+        if !self.existed && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-impl OutputFile {
+impl OutputKind {
     /// Opens the file; `-` is standard output. The exit code is 2 if another file has this name, and 1 if it cannot be
     /// written.
-    pub fn at(&self, path: &Path) -> Result<Written, Failure> {
+    pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
         let (flag, name) = (self.flag, plain(&path.to_string_lossy()));
         let destination = if [Path::new("-"), Path::new("/dev/stdout")].contains(&path) {
-            Destination::Output
+            Destination::Stdout
         } else {
             self.destination(path, &name)?
         };
-        Ok(Written { flag, name, destination })
+        Ok(OutputWriter { flag, name, destination })
     }
 
     fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
-        let OutputFile { flag, name: kind, begins } = self;
-        let spared = |why: String| {
+        let OutputKind { flag, name: kind, matches_head: begins } = self;
+        let refuse = |why: String| {
             Failure::Usage(format!("{flag}: {name} {why}, so it was not overwritten; choose another name"))
         };
-        let found = fs::metadata(path);
+        let metadata = fs::metadata(path);
         let mut head = Vec::new();
-        match &found {
-            Ok(found) if found.is_dir() => return Err(spared("is a folder".to_string())),
-            Ok(found) if !found.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
+        match &metadata {
+            Ok(metadata) if metadata.is_dir() => return Err(refuse("is a folder".to_string())),
+            Ok(metadata) if !metadata.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
             Ok(_) => {
-                let read = File::open(path).and_then(|file| file.take(HEAD).read_to_end(&mut head));
-                read.map_err(|error| spared(format!("exists and cannot be read ({error})")))?;
+                let read = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
+                read.map_err(|error| refuse(format!("exists and cannot be read ({error})")))?;
             }
             Err(_) => {}
         }
         if !head.is_empty() && !begins(&String::from_utf8_lossy(&head)) {
-            return Err(spared(format!("exists and is not {kind}")));
+            return Err(refuse(format!("exists and is not {kind}")));
         }
-        let cannot = |error| cannot_write(flag, name, &error);
-        let file = OpenOptions::new().append(true).create(true).open(path).map_err(cannot)?;
+        let write_error = |error| cannot_write(flag, name, &error);
+        let file = OpenOptions::new().append(true).create(true).open(path).map_err(write_error)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(spared("is being written by another process".to_string()));
+            return Err(refuse("is being written by another process".to_string()));
         }
-        let path = fs::canonicalize(path).map_err(cannot)?;
+        let path = fs::canonicalize(path).map_err(write_error)?;
         Ok(match head.is_empty() {
-            true => Destination::New(New { path, file, was_there: found.is_ok() }),
+            true => Destination::New(New { path, file, existed: metadata.is_ok() }),
             false => Destination::Replaced(path, file, String::new()),
         })
     }
 }
 
-impl Written {
-    /// Adds text. If the file replaces another one, the text is written by `end`.
-    pub fn add(&mut self, more: &str) -> Result<(), Failure> {
+impl OutputWriter {
+    /// Adds text. If the file replaces another one, the text is written by `finish`.
+    pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let written = match &mut self.destination {
-            Destination::Output => return print(more),
+            Destination::Stdout => return print(chunk),
             Destination::Replaced(_, _, text) => {
-                text.push_str(more);
+                text.push_str(chunk);
                 Ok(())
             }
-            Destination::New(New { file, .. }) | Destination::Device(_, Some(file)) => file.write_all(more.as_bytes()),
+            Destination::New(New { file, .. }) | Destination::Device(_, Some(file)) => file.write_all(chunk.as_bytes()),
             Destination::Device(path, file) => OpenOptions::new().append(true).open(path).and_then(|opened| {
                 let file = file.insert(opened);
-                file.write_all(more.as_bytes())
+                file.write_all(chunk.as_bytes())
             }),
         };
         written.map_err(|error| cannot_write(self.flag, &self.name, &error))
@@ -127,21 +127,21 @@ impl Written {
 
     /// Puts a byte order mark before a text that is not plain ASCII. Without it Excel does not read it as UTF-8.
     #[cfg_attr(not(feature = "exam"), allow(dead_code))]
-    pub fn mark(&mut self) -> Result<(), Failure> {
-        let done = match &mut self.destination {
+    pub fn add_bom(&mut self) -> Result<(), Failure> {
+        let result = match &mut self.destination {
             Destination::Replaced(_, _, text) if !text.is_ascii() => {
-                text.insert(0, MARK);
+                text.insert(0, BOM);
                 Ok(())
             }
             Destination::New(New { path, .. }) => fs::read_to_string(&path)
-                .and_then(|text| if text.is_ascii() { Ok(()) } else { replace(path, &format!("{MARK}{text}")) }),
+                .and_then(|text| if text.is_ascii() { Ok(()) } else { replace(path, &format!("{BOM}{text}")) }),
             _ => Ok(()),
         };
-        done.map_err(|error| cannot_write(self.flag, &self.name, &error))
+        result.map_err(|error| cannot_write(self.flag, &self.name, &error))
     }
 
     /// The text is complete: replaces the old file.
-    pub fn end(self) -> Result<(), Failure> {
+    pub fn finish(self) -> Result<(), Failure> {
         if let Destination::Replaced(path, lock, text) = self.destination {
             // Windows cannot replace an open file.
             drop(lock);
@@ -150,15 +150,15 @@ impl Written {
         Ok(())
     }
 
-    pub fn is_output(&self) -> bool {
-        matches!(self.destination, Destination::Output)
+    pub fn is_stdout(&self) -> bool {
+        matches!(self.destination, Destination::Stdout)
     }
 }
 
 fn cannot_write(flag: &str, name: &str, error: &io::Error) -> Failure {
     match error.kind() {
         ErrorKind::BrokenPipe => Failure::OutputClosed,
-        _ => Failure::NotDone(format!("{flag}: cannot write {name}: {}", container::why(error))),
+        _ => Failure::Failed(format!("{flag}: cannot write {name}: {}", container::explain_error(error))),
     }
 }
 
@@ -166,11 +166,11 @@ fn cannot_write(flag: &str, name: &str, error: &io::Error) -> Failure {
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.tmp", process::id()));
-    let new = path.with_file_name(name);
-    let written = File::create_new(&new).and_then(|mut file| {
+    let temp_path = path.with_file_name(name);
+    let written = File::create_new(&temp_path).and_then(|mut file| {
         let permissions = fs::metadata(path)?.permissions();
-        let written = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&new, permissions));
-        written.and_then(|()| fs::rename(&new, path)).inspect_err(|_| _ = fs::remove_file(&new))
+        let written = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));
+        written.and_then(|()| fs::rename(&temp_path, path)).inspect_err(|_| _ = fs::remove_file(&temp_path))
     });
     match written {
         // No file can be created in this folder, or the file itself is mounted.

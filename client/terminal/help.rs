@@ -2,7 +2,7 @@
 
 use raft_lab::program::DATA_FORMAT;
 
-use crate::terminal::options::{Command, Page};
+use crate::terminal::options::{Command, HelpPage};
 
 /// Commands that `client help all` lists under one title.
 pub struct Group {
@@ -32,30 +32,30 @@ Exit codes:
   2   Usage error
 ";
 
-pub fn text(page: &Page, groups: &[Group]) -> String {
+pub fn text(page: &HelpPage, groups: &[Group]) -> String {
     match page {
-        Page::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
-        Page::Overview => overview(groups),
-        Page::AllCommands => all(groups),
-        Page::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
+        HelpPage::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
+        HelpPage::Overview => overview(groups),
+        HelpPage::AllCommands => all_commands(groups),
+        HelpPage::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
     }
 }
 
 /// Only the first group, so that the page fits into a terminal of 80 × 24.
 fn overview(groups: &[Group]) -> String {
-    let commands: String = groups.iter().take(1).map(list).collect();
+    let commands: String = groups.iter().take(1).map(format_group).collect();
     format!(
         "The command-line client of raft-lab, a replicated log of strings.\n\n{USAGE}\n\n{commands}{OPTIONS}\n\
          Run `client COMMAND --help` for details, or `client help all` for all commands.\n"
     )
 }
 
-fn all(groups: &[Group]) -> String {
-    let commands: String = groups.iter().map(list).collect();
+fn all_commands(groups: &[Group]) -> String {
+    let commands: String = groups.iter().map(format_group).collect();
     format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT}\nRun `client COMMAND --help` for details.\n")
 }
 
-fn list(group: &Group) -> String {
+fn format_group(group: &Group) -> String {
     let row = |command: &&Command| format!("  {:<10}   {}\n", command.name(), command.summary);
     format!("{}:\n{}\n", group.title, group.commands.iter().map(row).collect::<String>())
 }

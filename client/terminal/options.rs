@@ -50,7 +50,7 @@ pub struct Command {
     pub help: &'static str,
     /// Its own options, each with the name of its value if it has one.
     pub flags: &'static [Flag],
-    pub run: Needs,
+    pub run: Action,
 }
 
 impl Command {
@@ -62,16 +62,16 @@ impl Command {
 /// The function that runs a command, and the nodes that it needs. If nobody says where they are, the client looks for
 /// them.
 #[derive(Clone, Copy)]
-pub enum Needs {
+pub enum Action {
     /// Nodes that run.
-    OnNodes(Handler),
+    WithCluster(Handler),
     /// Nodes that may still be starting, as in `docker compose up`. The client waits for the first of them.
-    OnStartingNodes(Handler),
+    WithStartingCluster(Handler),
     /// No nodes, unless `--cluster` names some. `CLUSTER` in the environment is ignored: it may be meant for other
     /// commands.
-    Alone(Handler),
+    Standalone(Handler),
     /// The arguments decide.
-    Depends(fn(&Arguments) -> Needs),
+    Dynamic(fn(&Arguments) -> Action),
     /// The command does not run: the client prints its help.
     Help,
 }
@@ -89,12 +89,12 @@ pub struct Arguments {
 
 /// What the program must do.
 pub enum Invocation<'a> {
-    Print(Page<'a>),
+    Print(HelpPage<'a>),
     Run { command: &'a Command, run: Handler, options: Options, arguments: Arguments },
 }
 
 /// A text about the client itself. `help.rs` writes it.
-pub enum Page<'a> {
+pub enum HelpPage<'a> {
     Version,
     Overview,
     AllCommands,
@@ -113,16 +113,16 @@ struct CommandLine<'a> {
 }
 
 /// Commands of the other labs of the course, and their names here.
-const SIBLINGS: [(&str, &str); 2] = [("write", "put"), ("read", "get")];
+const ALIASES: [(&str, &str); 2] = [("write", "put"), ("read", "get")];
 
 /// Words that people take for commands of the client, and the command of Docker and of `client cluster` that they need.
-const STOP_AND_START: [(&str, &str); 4] =
+const LIFECYCLE_VERBS: [(&str, &str); 4] =
     [("stop", "stop"), ("kill", "stop"), ("start", "start"), ("restart", "start")];
 
-const GLOBAL: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
+const GLOBAL_FLAGS: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
 
 /// Options of released versions that no longer have an effect. They are accepted, but no help or error shows them.
-pub const OBSOLETE: [&str; 3] = ["--jobs", "--real-time", "--delay"];
+pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
 
 impl Arguments {
     pub fn has(&self, flag: &str) -> bool {
@@ -135,26 +135,26 @@ impl Arguments {
 
     /// The value of `flag` as a whole number from `low` to `high`.
     pub fn number(&self, flag: &str, low: u64, high: u64) -> Result<Option<u64>, Failure> {
-        self.value(flag).map(|given| whole_number(flag, given, low, high)).transpose()
+        self.value(flag).map(|text| parse_integer(flag, text, low, high)).transpose()
     }
 
     /// The value of `flag` as seconds, like `2` or `0.5`, up to [`MAX_TIMEOUT`].
-    pub fn seconds(&self, flag: &str, zero_too: bool) -> Result<Option<Duration>, Failure> {
-        let read = |given: &str| {
-            let plain = given.starts_with(|first: char| first.is_ascii_digit())
-                && given.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-            let duration = Duration::try_from_secs_f64(given.parse().ok().filter(|_| plain)?).ok()?;
-            Some(duration).filter(|duration| *duration <= MAX_TIMEOUT && (zero_too || !duration.is_zero()))
+    pub fn seconds(&self, flag: &str, allow_zero: bool) -> Result<Option<Duration>, Failure> {
+        let parse = |text: &str| {
+            let is_decimal = text.starts_with(|first: char| first.is_ascii_digit())
+                && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+            let duration = Duration::try_from_secs_f64(text.parse().ok().filter(|_| is_decimal)?).ok()?;
+            Some(duration).filter(|duration| *duration <= MAX_TIMEOUT && (allow_zero || !duration.is_zero()))
         };
-        let wrong = |given| {
-            let (range, most) = (if zero_too { "from 0 to" } else { "above 0 and up to" }, MAX_TIMEOUT.as_secs());
-            Failure::Usage(format!("{flag}: expected seconds {range} {most}, like 30 or 0.5, got {given:?}"))
+        let usage_error = |text| {
+            let (range, max) = (if allow_zero { "from 0 to" } else { "above 0 and up to" }, MAX_TIMEOUT.as_secs());
+            Failure::Usage(format!("{flag}: expected seconds {range} {max}, like 30 or 0.5, got {text:?}"))
         };
-        self.value(flag).map(|given| read(given).ok_or_else(|| wrong(given))).transpose()
+        self.value(flag).map(|text| parse(text).ok_or_else(|| usage_error(text))).transpose()
     }
 
     /// An error if a command without words has been given some.
-    pub fn no_words(&self, command: &str) -> Result<(), Failure> {
+    pub fn expect_no_words(&self, command: &str) -> Result<(), Failure> {
         match self.words.first() {
             None => Ok(()),
             Some(word) => Err(Failure::Usage(format!("unexpected argument {word:?}; {command} takes none"))),
@@ -169,8 +169,8 @@ pub fn is_python(file: &Path) -> bool {
 }
 
 /// `given` as a whole number from `low` to `high`; `name` is its name in the error.
-pub fn whole_number(name: &str, given: &str, low: u64, high: u64) -> Result<u64, Failure> {
-    settings::whole_number(given, low..=high, "a number").map_err(|why| Failure::Usage(format!("{name}: {why}")))
+pub fn parse_integer(name: &str, text: &str, low: u64, high: u64) -> Result<u64, Failure> {
+    settings::whole_number(text, low..=high, "a number").map_err(|why| Failure::Usage(format!("{name}: {why}")))
 }
 
 impl Options {
@@ -191,46 +191,48 @@ type Discover = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
 
 /// Reads the program's arguments and environment.
 pub fn read<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
-    let given = env::args_os().skip(1).map(|argument| {
-        let unreadable = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
-        argument.into_string().map_err(unreadable)
+    let args = env::args_os().skip(1).map(|argument| {
+        let not_utf8 = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
+        argument.into_string().map_err(not_utf8)
     });
     let mut line = CommandLine::default();
-    let parsed = given.collect::<Result<_, _>>().and_then(|given| parse(&mut line, commands, given));
+    let parsed = args.collect::<Result<_, _>>().and_then(|args| parse(&mut line, commands, args));
     let name = line.command.map(Command::name);
-    parsed.and_then(|()| interpret(line, |name| env::var(name), discover)).map_err(|failure| failure.see_help(name))
+    parsed
+        .and_then(|()| interpret(line, |name| env::var(name), discover))
+        .map_err(|failure| failure.with_help_hint(name))
 }
 
 fn interpret(
     line: CommandLine<'_>,
-    variable: impl Fn(&str) -> Result<String, VarError>,
+    env_var: impl Fn(&str) -> Result<String, VarError>,
     discover: Discover,
 ) -> Result<Invocation<'_>, Failure> {
     let CommandLine { command, arguments, help, all, version } = line;
     let command = match command {
-        _ if version => return Ok(Invocation::Print(Page::Version)),
-        _ if all => return Ok(Invocation::Print(Page::AllCommands)),
-        Some(command) if help => return Ok(Invocation::Print(Page::Command(command))),
+        _ if version => return Ok(Invocation::Print(HelpPage::Version)),
+        _ if all => return Ok(Invocation::Print(HelpPage::AllCommands)),
+        Some(command) if help => return Ok(Invocation::Print(HelpPage::Command(command))),
         Some(command) => command,
-        None if help => return Ok(Invocation::Print(Page::Overview)),
+        None if help => return Ok(Invocation::Print(HelpPage::Overview)),
         None => return Err(Failure::Usage("missing command".to_string())),
     };
-    if let Some(other) = arguments.flags.keys().find(|given| !flags(&[command]).any(|(flag, _)| flag == **given)) {
+    if let Some(other) = arguments.flags.keys().find(|name| !flags(&[command]).any(|(flag, _)| flag == **name)) {
         return Err(Failure::Usage(unknown_flag(Some(command), other)));
     }
-    let needs = if let Needs::Depends(choose) = command.run { choose(&arguments) } else { command.run };
-    let (Needs::OnNodes(run) | Needs::OnStartingNodes(run) | Needs::Alone(run)) = needs else {
-        return Ok(Invocation::Print(Page::Overview));
+    let action = if let Action::Dynamic(choose) = command.run { choose(&arguments) } else { command.run };
+    let (Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run)) = action else {
+        return Ok(Invocation::Print(HelpPage::Overview));
     };
     let timeout = arguments.seconds("--timeout", false)?.unwrap_or(DEFAULT_TIMEOUT);
-    let cluster = match (arguments.value("--cluster"), needs) {
+    let cluster = match (arguments.value("--cluster"), action) {
         (Some(list), _) => Cluster::parse(list).map_err(|why| Failure::Usage(format!("--cluster: {why}")))?,
-        (None, Needs::Alone(_)) => Cluster::of_size(DEFAULT_SIZE).map_err(Failure::Usage)?,
-        (None, _) => match read_variable("CLUSTER", Cluster::parse, &variable)? {
+        (None, Action::Standalone(_)) => Cluster::of_size(DEFAULT_SIZE).map_err(Failure::Usage)?,
+        (None, _) => match cluster_from_env("CLUSTER", Cluster::parse, &env_var)? {
             Some(cluster) => cluster,
             None => {
-                let named = read_variable("CLUSTER_SIZE", Cluster::parse_size, &variable)?;
-                discover(named, timeout, matches!(needs, Needs::OnStartingNodes(_)))?
+                let configured = cluster_from_env("CLUSTER_SIZE", Cluster::parse_size, &env_var)?;
+                discover(configured, timeout, matches!(action, Action::WithStartingCluster(_)))?
             }
         },
     };
@@ -239,9 +241,9 @@ fn interpret(
 }
 
 /// After an error, `line` has the arguments before the invalid one.
-fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], given: Vec<String>) -> Result<(), Failure> {
-    line.help = given.is_empty();
-    let mut rest = given.into_iter();
+fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<String>) -> Result<(), Failure> {
+    line.help = args.is_empty();
+    let mut rest = args.into_iter();
     while let Some(argument) = rest.next() {
         if argument == "--" {
             line.arguments.options_end = Some(line.arguments.words.len());
@@ -275,9 +277,9 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], given: Vec<St
 
 /// The command with this name, here or in another lab. `next` is the word after it.
 fn find<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Result<&'a Command, Failure> {
-    let name = SIBLINGS.iter().find(|(known, _)| *known == word).map_or(word, |(_, name)| name);
+    let name = ALIASES.iter().find(|(known, _)| *known == word).map_or(word, |(_, name)| name);
     commands.iter().find(|command| command.name() == name).copied().ok_or_else(|| {
-        let meant = match STOP_AND_START.iter().find(|(known, _)| *known == word) {
+        let hint = match LIFECYCLE_VERBS.iter().find(|(known, _)| *known == word) {
             Some((_, verb)) => {
                 let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
                 let [docker, terminal] =
@@ -289,50 +291,50 @@ fn find<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Resu
                 nearest(word, names).map(|name| format!("; did you mean {name}?"))
             }
         };
-        Failure::Usage(format!("unknown command {word:?}{}", meant.unwrap_or_default()))
+        Failure::Usage(format!("unknown command {word:?}{}", hint.unwrap_or_default()))
     })
 }
 
 /// The flags that every command has, and those of these commands.
 fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
-    GLOBAL.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
+    GLOBAL_FLAGS.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
 }
 
 fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
     let place = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
-    let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE.contains(name));
+    let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
     // Somebody who types `--port` may mean a flag that takes a PORT.
-    let takes = flag.trim_start_matches('-').to_uppercase();
-    let like: Vec<_> = known().filter(|(_, value)| *value == Some(&*takes)).map(|(name, _)| name).collect();
-    let meant = match like.is_empty() {
-        true => meant(flag, known().map(|(name, _)| name), ""),
-        false => format!("did you mean {}?", like.join(" or ")),
+    let value_name = flag.trim_start_matches('-').to_uppercase();
+    let similar: Vec<_> = known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
+    let hint = match similar.is_empty() {
+        true => suggest(flag, known().map(|(name, _)| name), ""),
+        false => format!("did you mean {}?", similar.join(" or ")),
     };
     let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
     let text = if takes_text { format!(". To pass the text {flag:?}, write `-- {flag}`") } else { String::new() };
-    format!("unknown option {flag:?} {place}; {meant}{text}")
+    format!("unknown option {flag:?} {place}; {hint}{text}")
 }
 
 /// The cluster that a variable of the environment names. An empty variable counts as not set.
-fn read_variable(
+fn cluster_from_env(
     name: &str,
     read: fn(&str) -> Result<Cluster, String>,
-    variable: impl Fn(&str) -> Result<String, VarError>,
+    env_var: impl Fn(&str) -> Result<String, VarError>,
 ) -> Result<Option<Cluster>, Failure> {
-    let wrong = |why: String| Failure::Usage(format!("{name}: {why}"));
-    match variable(name) {
-        Ok(given) if !given.is_empty() => read(&given).map(Some).map_err(wrong),
-        Err(VarError::NotUnicode(given)) => Err(wrong(format!("expected UTF-8, got {given:?}"))),
+    let usage_error = |why: String| Failure::Usage(format!("{name}: {why}"));
+    match env_var(name) {
+        Ok(text) if !text.is_empty() => read(&text).map(Some).map_err(usage_error),
+        Err(VarError::NotUnicode(text)) => Err(usage_error(format!("expected UTF-8, got {text:?}"))),
         _ => Ok(None),
     }
 }
 
-/// `did you mean log?`, or all words that are allowed, after `before`.
-pub fn meant<'a>(word: &str, known: impl Iterator<Item = &'a str>, before: &str) -> String {
+/// `did you mean log?`, or all words that are allowed, after `prefix`.
+pub fn suggest<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &str) -> String {
     let known: Vec<&str> = known.collect();
     match nearest(word, known.iter().copied()) {
         Some(name) => format!("did you mean {name}?"),
-        None => format!("expected {before}{}", known.join(", ")),
+        None => format!("expected {prefix}{}", known.join(", ")),
     }
 }
 
@@ -345,44 +347,44 @@ mod tests {
         summary: "says it",
         help: "Says it.\n",
         flags: &[("--from", Some("INDEX")), ("--json", None)],
-        run: Needs::OnNodes(|_, _| Ok(())),
+        run: Action::WithCluster(|_, _| Ok(())),
     };
 
-    fn call(given: &[&str]) -> Result<(Options, Arguments), String> {
+    fn parse_args(given: &[&str]) -> Result<(Options, Arguments), String> {
         let given = given.iter().map(ToString::to_string).collect();
-        let variable = |name: &str| match name {
+        let env_var = |name: &str| match name {
             "CLUSTER_SIZE" => Ok("5".to_string()),
             _ => Err(VarError::NotPresent),
         };
         let mut line = CommandLine::default();
         let parsed = parse(&mut line, &[&TEST], given);
-        match parsed.and_then(|()| interpret(line, variable, |named, _, _| Ok(named.expect("CLUSTER_SIZE says it")))) {
+        match parsed.and_then(|()| interpret(line, env_var, |named, _, _| Ok(named.expect("CLUSTER_SIZE says it")))) {
             Ok(Invocation::Run { options, arguments, .. }) => Ok((options, arguments)),
-            Ok(Invocation::Print(Page::Version)) => Err("version".to_string()),
-            Ok(Invocation::Print(Page::Overview)) => Err("overview".to_string()),
-            Ok(Invocation::Print(Page::AllCommands)) => Err("all commands".to_string()),
-            Ok(Invocation::Print(Page::Command(command))) => Err(command.help.to_string()),
+            Ok(Invocation::Print(HelpPage::Version)) => Err("version".to_string()),
+            Ok(Invocation::Print(HelpPage::Overview)) => Err("overview".to_string()),
+            Ok(Invocation::Print(HelpPage::AllCommands)) => Err("all commands".to_string()),
+            Ok(Invocation::Print(HelpPage::Command(command))) => Err(command.help.to_string()),
             Err(Failure::Usage(why)) => Err(why),
             Err(other) => Err(format!("{other:?}")),
         }
     }
 
     #[test]
-    fn options_stand_before_and_behind_the_command() {
+    fn options_may_precede_or_follow_the_command() {
         let (options, arguments) =
-            call(&["--timeout", "0.5", "say", "a b", "--from=7", "-5", "-", "--json", "--", "--x"]).unwrap();
+            parse_args(&["--timeout", "0.5", "say", "a b", "--from=7", "-5", "-", "--json", "--", "--x"]).unwrap();
         assert_eq!(options.timeout, Duration::from_millis(500));
         assert_eq!(options.cluster.size(), 5);
         assert_eq!(arguments.words, ["a b", "-5", "-", "--x"]);
         assert_eq!(arguments.number("--from", 1, 9).ok().flatten(), Some(7));
         assert!(arguments.has("--json"));
-        assert_eq!(call(&["say", "--cluster", "h:1,i:2"]).unwrap().0.cluster.size(), 2);
-        let (_, arguments) = call(&["--from", "7", "say", "x"]).unwrap();
+        assert_eq!(parse_args(&["say", "--cluster", "h:1,i:2"]).unwrap().0.cluster.size(), 2);
+        let (_, arguments) = parse_args(&["--from", "7", "say", "x"]).unwrap();
         assert_eq!((arguments.value("--from"), &arguments.words[..]), (Some("7"), &["x".to_string()][..]));
     }
 
     #[test]
-    fn wrong_usage_names_what_was_given_and_what_is_allowed() {
+    fn usage_errors_name_actual_and_expected_input() {
         for (given, why) in [
             (&["shout"][..], "unknown command \"shout\""),
             (&["sya"], "unknown command \"sya\"; did you mean say?"),
@@ -405,44 +407,44 @@ mod tests {
             ),
             (&["say", "--cluster", "x"], "--cluster: expected host:port, got \"x\""),
         ] {
-            assert_eq!(call(given).err().as_deref(), Some(why));
+            assert_eq!(parse_args(given).err().as_deref(), Some(why));
         }
-        let unknown = call(&["say", "--form", "1"]).err().unwrap_or_default();
+        let unknown = parse_args(&["say", "--form", "1"]).err().unwrap_or_default();
         assert!(unknown.starts_with("unknown option \"--form\" for say; did you mean --from?"), "{unknown}");
-        let unknown = call(&["say", "--index", "1"]).err().unwrap_or_default();
+        let unknown = parse_args(&["say", "--index", "1"]).err().unwrap_or_default();
         assert!(unknown.starts_with("unknown option \"--index\" for say; did you mean --from?"), "{unknown}");
         for (given, why) in [
             (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
             (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
             (&["start"], "`docker container start node_3`, or type `start 3`"),
         ] {
-            let unknown = call(given).err().unwrap_or_default();
+            let unknown = parse_args(given).err().unwrap_or_default();
             assert_eq!(
                 unknown,
                 format!("unknown command {:?}; run {why} in the terminal of `client cluster`", given[0])
             );
         }
-        let unknown = call(&["say", "--x", "1"]).err().unwrap_or_default();
+        let unknown = parse_args(&["say", "--x", "1"]).err().unwrap_or_default();
         assert!(unknown.starts_with("unknown option \"--x\" for say; expected --cluster, --timeout, --help, --from"));
-        let (_, arguments) = call(&["say", "--from", "+1"]).unwrap();
+        let (_, arguments) = parse_args(&["say", "--from", "+1"]).unwrap();
         assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(why))
             if why == "--from: expected a number from 1 to 9, got \"+1\""));
     }
 
     #[test]
-    fn help_wins_over_everything_behind_the_command() {
-        assert_eq!(call(&["say", "--help"]).err().as_deref(), Some(TEST.help));
-        assert_eq!(call(&["help", "say"]).err().as_deref(), Some(TEST.help));
-        assert_eq!(call(&["help", "all"]).err().as_deref(), Some("all commands"));
-        assert_eq!(call(&["--help", "all"]).err().as_deref(), Some("all commands"));
-        assert_eq!(call(&[]).err(), call(&["--help"]).err());
+    fn help_takes_precedence_over_the_command() {
+        assert_eq!(parse_args(&["say", "--help"]).err().as_deref(), Some(TEST.help));
+        assert_eq!(parse_args(&["help", "say"]).err().as_deref(), Some(TEST.help));
+        assert_eq!(parse_args(&["help", "all"]).err().as_deref(), Some("all commands"));
+        assert_eq!(parse_args(&["--help", "all"]).err().as_deref(), Some("all commands"));
+        assert_eq!(parse_args(&[]).err(), parse_args(&["--help"]).err());
     }
 
     #[test]
-    fn the_version_is_no_option_of_a_command() {
+    fn version_is_only_recognized_before_the_command() {
         for given in ["--version", "-V", "version"] {
-            assert_eq!(call(&[given]).err().as_deref(), Some("version"));
+            assert_eq!(parse_args(&[given]).err().as_deref(), Some("version"));
         }
-        assert_eq!(call(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
+        assert_eq!(parse_args(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
     }
 }

@@ -10,7 +10,7 @@ pub enum Failure {
     /// Exit code 2: one line that names what was given and what is allowed.
     Usage(String),
     /// Exit code 1: says what was tried, how to fix it, and whether a change may still be committed.
-    NotDone(String),
+    Failed(String),
     /// Exit code 1: the cluster has refused the change, and it will never be made.
     Refused(String),
     /// The command has already printed its error. The number is the exit code.
@@ -21,15 +21,15 @@ pub enum Failure {
 
 impl Failure {
     /// Why the command failed.
-    pub fn words(&self) -> &str {
+    pub fn message(&self) -> &str {
         match self {
-            Failure::Usage(why) | Failure::NotDone(why) | Failure::Refused(why) => why,
+            Failure::Usage(why) | Failure::Failed(why) | Failure::Refused(why) => why,
             Failure::OutputClosed | Failure::Reported(_) => "standard output is closed",
         }
     }
 
     /// Adds to a usage error where to find help: for this command, or in the list of all commands.
-    pub fn see_help(self, command: Option<&str>) -> Failure {
+    pub fn with_help_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
             (Failure::Usage(why), Some(name)) => Failure::Usage(format!("{why} (see client {name} --help)")),
             (Failure::Usage(why), None) => Failure::Usage(format!("{why} (see client help all)")),
@@ -38,16 +38,16 @@ impl Failure {
     }
 
     /// The line on standard error with which the program ends.
-    pub fn last_line(&self) -> String {
+    pub fn error_line(&self) -> String {
         match self {
-            Failure::Usage(why) | Failure::NotDone(why) | Failure::Refused(why) => format!("client: {why}\n"),
+            Failure::Usage(why) | Failure::Failed(why) | Failure::Refused(why) => format!("client: {why}\n"),
             Failure::OutputClosed | Failure::Reported(_) => String::new(),
         }
     }
 }
 
 /// How many characters of a text that cannot be written appear on standard error.
-const MOST_REPEATED: usize = 1000;
+const MAX_ECHO_CHARS: usize = 1000;
 
 /// Writes `text` to standard output at once. `println!` would panic if nobody reads it any more. A failure repeats the
 /// text on standard error: perhaps nothing else says that a change was made.
@@ -56,8 +56,8 @@ pub fn print(text: &str) -> Result<(), Failure> {
     output.write_all(text.as_bytes()).and_then(|()| output.flush()).map_err(|error| match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => {
-            let words: String = text.trim_end().chars().take(MOST_REPEATED).collect();
-            Failure::NotDone(format!("cannot write to standard output: {error}. The output was:\n{words}"))
+            let excerpt: String = text.trim_end().chars().take(MAX_ECHO_CHARS).collect();
+            Failure::Failed(format!("cannot write to standard output: {error}. The output was:\n{excerpt}"))
         }
     })
 }
@@ -67,10 +67,10 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
     print(&format!("{line}\n"))
 }
 
-/// Writes to standard output. But if `else_there`, the command writes a file to standard output, and this text goes to
+/// Writes to standard output. But if `use_stderr`, the command writes a file to standard output, and this text goes to
 /// standard error.
-pub fn print_beside(else_there: bool, text: &str) -> Result<(), Failure> {
-    if !else_there {
+pub fn print_or_report(use_stderr: bool, text: &str) -> Result<(), Failure> {
+    if !use_stderr {
         return print(text);
     }
     report(text);
@@ -86,33 +86,33 @@ pub fn report(text: impl Display) {
 /// A line that shows progress, and is rewritten in place. It appears only if it is wanted and standard error is a
 /// terminal.
 pub struct ProgressLine {
-    shown: bool,
+    is_enabled: bool,
 }
 
 impl ProgressLine {
-    pub fn new(wanted: bool) -> ProgressLine {
-        ProgressLine { shown: wanted && io::stderr().is_terminal() }
+    pub fn new(enabled: bool) -> ProgressLine {
+        ProgressLine { is_enabled: enabled && io::stderr().is_terminal() }
     }
 
     pub fn show(&self, text: impl Display) {
-        if self.shown {
+        if self.is_enabled {
             report(format_args!("\r\x1b[K{text}"));
         }
     }
 
     /// Clears the line, so that other text can be printed there.
-    pub fn give_way(&self) {
+    pub fn clear(&self) {
         self.show("");
     }
 
     /// The final text: it stays.
-    pub fn end(self, text: impl Display) {
+    pub fn finish(self, text: impl Display) {
         self.show(format_args!("{text}\n"));
     }
 }
 
 /// The exit code of a command that judges several things, from the exit code of each. 1, a contradiction, is the worst.
-pub fn worst(codes: &[u8]) -> Result<(), Failure> {
+pub fn worst_exit_code(codes: &[u8]) -> Result<(), Failure> {
     match if codes.contains(&1) { 1 } else { codes.iter().copied().max().unwrap_or(0) } {
         0 => Ok(()),
         code => Err(Failure::Reported(code)),
@@ -122,11 +122,11 @@ pub fn worst(codes: &[u8]) -> Result<(), Failure> {
 /// Prints the failure, and returns the exit code of the program.
 pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
-    report(failure.last_line());
+    report(failure.error_line());
     match failure {
         Failure::OutputClosed => ExitCode::SUCCESS,
         Failure::Reported(code) => ExitCode::from(code),
-        Failure::NotDone(_) | Failure::Refused(_) => ExitCode::from(1),
+        Failure::Failed(_) | Failure::Refused(_) => ExitCode::from(1),
         Failure::Usage(_) => ExitCode::from(2),
     }
 }

@@ -14,24 +14,24 @@ use crate::terminal::output::Failure;
 const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
 /// Should standard output have colours? Yes on a terminal, unless the environment says no.
-pub fn wanted() -> bool {
-    io::stdout().is_terminal() && !unwanted(variable)
+pub fn use_colors() -> bool {
+    io::stdout().is_terminal() && !unwanted(env_var)
 }
 
 /// Would a node of Compose print colours in this environment?
-pub fn of_nodes() -> bool {
-    variable("COLOR").is_some_and(|color| color == "always") && !unwanted(variable)
+pub fn nodes_use_colors() -> bool {
+    env_var("COLOR").is_some_and(|color| color == "always") && !unwanted(env_var)
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     Some(env::var_os(name)?.to_string_lossy().into_owned())
 }
 
 /// The choice of `--color`; the default is `auto`.
-pub fn chosen(arguments: &Arguments) -> Result<bool, Failure> {
+pub fn from_arguments(arguments: &Arguments) -> Result<bool, Failure> {
     let color = Color::read(arguments.value("--color").unwrap_or("auto"));
     Ok(match color.map_err(|why| Failure::Usage(format!("--color: {why}")))? {
-        Color::Auto => wanted(),
+        Color::Auto => use_colors(),
         Color::Always => true,
         Color::Never => false,
     })

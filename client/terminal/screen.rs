@@ -9,23 +9,23 @@ use raft_lab::text::unpoisoned;
 use super::width;
 
 /// The assumed width of a terminal that does not say it.
-const USUAL_WIDTH: usize = 80;
+const DEFAULT_WIDTH: usize = 80;
 /// A person needs longer than this for Ctrl-Z and `fg`.
-const GAP: Duration = Duration::from_secs(1);
+const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct Screen {
     pub width: usize,
     /// Whether the program may move the cursor up and rewrite its last rows.
-    pub rewrites: bool,
+    pub is_rewritable: bool,
 }
 
 impl Screen {
     /// Ask before each write: the window may be resized, and a job in the background shares it with the shell.
-    pub fn now() -> Screen {
-        let width = width::columns_now().and_then(|columns| columns.try_into().ok()).unwrap_or(USUAL_WIDTH);
+    pub fn current() -> Screen {
+        let width = width::columns_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
         let can_rewrite = env::var_os("TERM").is_none_or(|term| term != "dumb") && !in_background();
-        Screen { width, rewrites: !was_suspended() && can_rewrite }
+        Screen { width, is_rewritable: !was_suspended() && can_rewrite }
     }
 }
 
@@ -33,24 +33,24 @@ impl Screen {
 /// signal handlers, so a thread notes the time at short intervals, and a gap shows it.
 fn was_suspended() -> bool {
     /// When the program was last seen running, and whether there was a gap before.
-    static SEEN: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
-    static TICKS: Once = Once::new();
-    let note = |keeps_gap: bool| {
-        let mut seen = unpoisoned(SEEN.lock());
-        let gap = seen.is_some_and(|(at, gap)| gap || at.elapsed() > GAP);
-        *seen = Some((Instant::now(), gap && keeps_gap));
+    static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
+    static START_TICKER: Once = Once::new();
+    let tick = |keeps_gap: bool| {
+        let mut last_tick = unpoisoned(LAST_TICK.lock());
+        let gap = last_tick.is_some_and(|(at, gap)| gap || at.elapsed() > SUSPEND_THRESHOLD);
+        *last_tick = Some((Instant::now(), gap && keeps_gap));
         gap
     };
-    TICKS.call_once(|| {
+    START_TICKER.call_once(|| {
         // Without the thread each pause looks like a gap, which only keeps rows from being rewritten.
         let _ = thread::Builder::new().name("suspension".to_string()).spawn(move || {
             loop {
-                thread::sleep(GAP / 4);
-                note(true);
+                thread::sleep(SUSPEND_THRESHOLD / 4);
+                tick(true);
             }
         });
     });
-    note(false)
+    tick(false)
 }
 
 /// Whether this program runs in the background, as after `client cluster &`. Without `/proc` the answer is false.

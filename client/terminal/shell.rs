@@ -4,20 +4,20 @@ use std::env;
 
 /// How the user has typed the name of this program.
 pub fn this_program() -> String {
-    env::args_os().next().map_or_else(|| "client".to_string(), |name| program(&name.display().to_string()))
+    env::args_os().next().map_or_else(|| "client".to_string(), |name| quote_program(&name.display().to_string()))
 }
 
 /// What to type to run the program with this path.
-pub fn program(path: &str) -> String {
-    let typed = word(path);
+pub fn quote_program(path: &str) -> String {
+    let quoted = quote_word(path);
     // PowerShell runs a quoted path only after an &.
-    if cfg!(windows) && typed != path { format!("& {typed}") } else { typed }
+    if cfg!(windows) && quoted != path { format!("& {quoted}") } else { quoted }
 }
 
 /// The text as one word of a command, in quotes if that is necessary.
-pub fn word(text: &str) -> String {
-    let plain = if cfg!(windows) { "-_./:\\" } else { "-_./:" };
-    match !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || plain.contains(c)) {
+pub fn quote_word(text: &str) -> String {
+    let safe_punctuation = if cfg!(windows) { "-_./:\\" } else { "-_./:" };
+    match !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || safe_punctuation.contains(c)) {
         true => text.to_string(),
         false => format!("'{}'", text.replace('\'', if cfg!(windows) { "''" } else { r"'\''" })),
     }
@@ -29,11 +29,11 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn a_shell_reads_a_word_as_it_was() {
-        for (text, typed) in
+    fn words_are_quoted_for_the_shell() {
+        for (text, quoted) in
             [("a-b_c.py", "a-b_c.py"), ("my node.py", "'my node.py'"), ("", "''"), ("a'$b", r"'a'\''$b'")]
         {
-            assert_eq!(word(text), typed);
+            assert_eq!(quote_word(text), quoted);
         }
     }
 }

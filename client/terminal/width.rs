@@ -14,12 +14,12 @@ pub fn columns() -> Option<u64> {
 
 /// The same later on, without waiting.
 pub fn columns_now() -> Option<u64> {
-    ask_stty().filter(|columns| *columns > 0)
+    stty_columns().filter(|columns| *columns > 0)
 }
 
 /// Does a person look at standard output? docker-compose 1.29 also makes a terminal if the output goes into a file, but
 /// that one has no size.
-pub fn is_seen() -> bool {
+pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && wait_for_size() != Some(0)
 }
 
@@ -27,47 +27,47 @@ pub fn is_seen() -> bool {
 fn wait_for_size() -> Option<u64> {
     static WAITED: Once = Once::new();
     WAITED.call_once(|| {
-        (0..10).take_while(|_| ask_stty() == Some(0)).for_each(|_| thread::sleep(Duration::from_millis(100)));
+        (0..10).take_while(|_| stty_columns() == Some(0)).for_each(|_| thread::sleep(Duration::from_millis(100)));
     });
-    ask_stty()
+    stty_columns()
 }
 
 /// std cannot read the width of the terminal, so this runs `stty`.
-fn ask_stty() -> Option<u64> {
+fn stty_columns() -> Option<u64> {
     if !io::stdout().is_terminal() {
         return None;
     }
     let terminal = File::open("/dev/tty").ok()?;
-    let asked = Command::new("stty").arg("size").stdin(terminal).stderr(Stdio::null()).output().ok()?;
-    let size = String::from_utf8(asked.stdout).ok()?;
+    let output = Command::new("stty").arg("size").stdin(terminal).stderr(Stdio::null()).output().ok()?;
+    let size = String::from_utf8(output.stdout).ok()?;
     size.split_whitespace().nth(1)?.parse().ok()
 }
 
 /// Breaks the text at spaces into pieces of at most `width` columns; a longer word is broken anywhere.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut pieces = Vec::new();
-    let (mut piece, mut used) = (String::new(), 0);
+    let mut rows = Vec::new();
+    let (mut row, mut used) = (String::new(), 0);
     for word in text.split(' ') {
         let needed = columns_of(word);
         if used > 0 && used + 1 + needed > width {
-            pieces.push(std::mem::take(&mut piece));
+            rows.push(std::mem::take(&mut row));
             used = 0;
         } else if used > 0 {
-            piece.push(' ');
+            row.push(' ');
             used += 1;
         }
         for c in word.chars() {
-            let more = columns_of_char(c);
-            if used + more > width {
-                pieces.push(std::mem::take(&mut piece));
+            let char_width = columns_of_char(c);
+            if used + char_width > width {
+                rows.push(std::mem::take(&mut row));
                 used = 0;
             }
-            piece.push(c);
-            used += more;
+            row.push(c);
+            used += char_width;
         }
     }
-    pieces.push(piece);
-    pieces
+    rows.push(row);
+    rows
 }
 
 pub fn columns_of(text: &str) -> usize {
@@ -104,8 +104,8 @@ mod tests {
         assert_eq!(wrap("abcdefgh ij", 5), ["abcde", "fgh", "ij"]);
         assert_eq!(wrap("a  b", 10), ["a  b"]);
         assert_eq!(wrap("世界 🎉", 4), ["世界", "🎉"]);
-        for piece in wrap("one \"世界世界世界 and\" a-very-long-word-that-has-no-space e\u{301}e\u{301}", 7) {
-            assert!(columns_of(&piece) <= 7, "{piece:?}");
+        for row in wrap("one \"世界世界世界 and\" a-very-long-word-that-has-no-space e\u{301}e\u{301}", 7) {
+            assert!(columns_of(&row) <= 7, "{row:?}");
         }
     }
 }

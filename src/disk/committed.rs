@@ -13,20 +13,20 @@ use super::error::DiskError;
 use super::log_text::LogEnd;
 use crate::text::Tokens;
 
-const NAME: &str = "committed";
+const FILE_NAME: &str = "committed";
 /// An upper bound on the length of the file's line.
 const MAX_BYTES: u64 = 64;
 
 /// The open `committed` file, or `None` after an I/O error.
 #[derive(Debug)]
-pub(super) struct Note(Option<File>);
+pub(super) struct CommitFile(Option<File>);
 
-impl Note {
+impl CommitFile {
     /// Opens or creates the file. Also returns the saved commit, if the file has a valid one.
-    pub(super) fn open(dir: &Path) -> (Note, Option<LogEnd>) {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(NAME));
-        let said = file.as_ref().ok().and_then(read);
-        (Note(file.ok()), said)
+    pub(super) fn open(dir: &Path) -> (CommitFile, Option<LogEnd>) {
+        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(FILE_NAME));
+        let saved = file.as_ref().ok().and_then(read);
+        (CommitFile(file.ok()), saved)
     }
 
     /// Overwrites the file with a line such as `5@1 8f912eb4`: the entry, and the log's checksum up to that entry. The
@@ -40,8 +40,8 @@ impl Note {
 /// Removes a saved commit whose log is lost, and returns a log line if there was one. Must be called before the new log
 /// is written, or a crash could leave the stale file next to the new log.
 pub(super) fn discard(dir: &Path) -> Result<Option<String>, DiskError> {
-    let (path, (_, said)) = (dir.join(NAME), Note::open(dir));
-    let Some(LogEnd { last, .. }) = said else { return Ok(None) };
+    let (path, (_, saved)) = (dir.join(FILE_NAME), CommitFile::open(dir));
+    let Some(LogEnd { last, .. }) = saved else { return Ok(None) };
     directory::remove(&path)?;
     directory::sync(dir)?;
     Ok(Some(format!(
@@ -67,20 +67,20 @@ mod tests {
     use crate::types::EntryId;
 
     #[test]
-    fn only_a_whole_line_counts() {
+    fn only_a_complete_line_is_accepted() {
         let dir = TempDir::new();
         fs::create_dir_all(&dir.0).expect("a directory");
-        let (mut note, said) = Note::open(&dir.0);
-        assert_eq!(said, None);
+        let (mut file, saved) = CommitFile::open(&dir.0);
+        assert_eq!(saved, None);
         for end in
             [(12345, 1), (5, 2)].map(|(index, term)| LogEnd { last: EntryId::new(index, term), sum: 0x8f91_2eb4 })
         {
-            note.write(end);
-            assert_eq!(Note::open(&dir.0).1, Some(end));
+            file.write(end);
+            assert_eq!(CommitFile::open(&dir.0).1, Some(end));
         }
-        for wrong in ["", "\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
-            fs::write(dir.0.join(NAME), wrong).expect("a file");
-            assert_eq!(Note::open(&dir.0).1, None, "{wrong:?}");
+        for invalid in ["", "\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
+            fs::write(dir.0.join(FILE_NAME), invalid).expect("a file");
+            assert_eq!(CommitFile::open(&dir.0).1, None, "{invalid:?}");
         }
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::files_tests::{History, begin, pieces, receive, until_names};
+use super::files_tests::{History, chunks, receive, sample_log, wait_for_files};
 use super::log_text::Corruption;
-use super::tests::{ME, OWNER, SIZE, TempDir, entry, log_of, recover, vote, written};
+use super::tests::{CLUSTER_SIZE, NODE, OWNER, TempDir, encode_log, entry, read_trimmed, recover, vote};
 use super::{Owner, Receiver, Wal, open};
 use crate::types::{DiskId, Persistent, Record, SnapshotMeta};
 
@@ -20,83 +20,86 @@ fn files(dir: &Path) -> Files {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if !["lock", "format"].contains(&&*name) {
             let path = dir.join(&name);
-            let bytes = if name.starts_with("wal.") { written(&path) } else { fs::read(&path).unwrap() };
+            let bytes = if name.starts_with("wal.") { read_trimmed(&path) } else { fs::read(&path).unwrap() };
             files.insert(name, bytes);
         }
     }
     files
 }
 
-fn with(files: &Files, name: &str, bytes: &[u8]) -> Files {
+fn with_file(files: &Files, name: &str, bytes: &[u8]) -> Files {
     let mut files = files.clone();
     files.insert(name.to_owned(), bytes.to_vec());
     files
 }
 
 /// Returns every state that a crash can leave while the `garbage` files are being deleted in any order.
-fn being_deleted(files: &Files, garbage: &[&str]) -> Vec<Files> {
+fn partial_deletions(files: &Files, garbage: &[&str]) -> Vec<Files> {
     let subsets = 0..1_u32 << garbage.len();
-    let left = |subset: u32| {
+    let remaining_files = |subset: u32| {
         let mut files = files.clone();
         for (at, name) in garbage.iter().enumerate().filter(|(at, _)| subset & (1 << at) != 0) {
             assert!(files.remove(*name).is_some(), "{at}: {name}");
         }
         files
     };
-    subsets.map(left).collect()
+    subsets.map(remaining_files).collect()
 }
 
 /// Returns possible contents of a new file after a crash during one write: every prefix of `bytes`, and copies with
 /// holes of unwritten data.
-fn torn(bytes: &[u8]) -> Vec<Vec<u8>> {
-    let mut left: Vec<Vec<u8>> = (0..=bytes.len()).map(|len| bytes[..len].to_vec()).collect();
+fn torn_writes(bytes: &[u8]) -> Vec<Vec<u8>> {
+    let mut variants: Vec<Vec<u8>> = (0..=bytes.len()).map(|len| bytes[..len].to_vec()).collect();
     for from in (0..bytes.len()).step_by(7) {
         for to in [from + 1, from + 20, bytes.len()] {
             let mut hole = bytes.to_vec();
             hole[from..to.min(bytes.len())].fill(0);
-            left.push(hole);
+            variants.push(hole);
         }
     }
-    left
+    variants
 }
 
 /// Opens a directory with these files, and asserts that it matches `history` and supports appending, rotating and
 /// reopening. Returns the log lines of the first startup.
-fn boots(files: &Files, history: &History, base: u64, point: &str) -> Vec<String> {
+fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) -> Vec<String> {
     let dir = TempDir::new();
     for (name, bytes) in files {
         fs::write(dir.0.join(name), bytes).unwrap();
     }
-    let opened = open(&dir.0, ME, SIZE).unwrap_or_else(|error| panic!("{point}: {error}"));
-    history.expect(&opened, base);
-    assert!(!opened.new_disk, "{point}");
+    let opened = open(&dir.0, NODE, CLUSTER_SIZE).unwrap_or_else(|error| panic!("{crash_point}: {error}"));
+    history.assert_recovered(&opened, base);
+    assert!(!opened.new_disk, "{crash_point}");
     let (mut wal, mut history, notes) = (opened.wal, history.clone(), opened.notes);
     let next = history.0.last().index + 1;
     history.append(&mut wal, &[vote(9, 1), entry(next, 9, "after the crash")]);
     let bytes = wal.log_bytes();
     drop(wal);
-    let left = self::files(&dir.0);
-    for name in left.keys() {
-        assert!(!name.ends_with(".tmp"), "{point}: {name} is left");
+    let remaining = self::files(&dir.0);
+    for name in remaining.keys() {
+        assert!(!name.ends_with(".tmp"), "{crash_point}: {name} is left");
     }
-    for name in files.keys().filter(|name| !left.contains_key(*name)) {
-        assert!(notes.iter().any(|note| note.contains(name)), "{point}: {name} is removed without a line: {notes:?}");
+    for name in files.keys().filter(|name| !remaining.contains_key(*name)) {
+        assert!(
+            notes.iter().any(|note| note.contains(name)),
+            "{crash_point}: {name} is removed without a line: {notes:?}"
+        );
     }
-    let again = open(&dir.0, ME, SIZE).unwrap_or_else(|error| panic!("{point}, again: {error}"));
-    history.expect(&again, base);
-    assert_eq!((again.notes, again.wal.log_bytes()), (vec![], bytes), "{point}");
+    let reopened = open(&dir.0, NODE, CLUSTER_SIZE).unwrap_or_else(|error| panic!("{crash_point}, again: {error}"));
+    history.assert_recovered(&reopened, base);
+    assert_eq!((reopened.notes, reopened.wal.log_bytes()), (vec![], bytes), "{crash_point}");
     // Rotate, publish and reopen once more.
-    let mut wal = again.wal;
-    let made = history.seal(&mut wal, next).unwrap().make().unwrap();
+    let mut wal = reopened.wal;
+    let made = history.rotate(&mut wal, next).unwrap().make().unwrap();
     wal.publish(made).unwrap().unwrap();
     drop(wal);
-    history.expect(&open(&dir.0, ME, SIZE).unwrap(), next);
+    history.assert_recovered(&open(&dir.0, NODE, CLUSTER_SIZE).unwrap(), next);
     notes
 }
 
 /// Asserts that in-memory recovery from these files matches `history`. This is fast enough to run for every byte.
 /// Returns the numbers of the discarded log files.
-fn recovers(files: &Files, history: &History, base: u64, point: &str) -> Vec<u64> {
+fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &str) -> Vec<u64> {
     let mut snapshots = Vec::new();
     let mut logs = Vec::new();
     for (name, bytes) in files {
@@ -107,23 +110,23 @@ fn recovers(files: &Files, history: &History, base: u64, point: &str) -> Vec<u64
             snapshots.push((number, meta));
         }
     }
-    let found = recover(&snapshots, &logs).unwrap_or_else(|corruption| panic!("{point}: {corruption}"));
-    history.expect_parts(&found.log.persistent, &history.store(base), base);
+    let recovered = recover(&snapshots, &logs).unwrap_or_else(|corruption| panic!("{crash_point}: {corruption}"));
+    history.assert_state(&recovered.log.persistent, &history.store(base), base);
     // Trailing NULs must not change the result, because files are extended in advance.
-    let ahead: Vec<_> = logs.iter().map(|(number, bytes)| (*number, [bytes, &[0; 50][..]].concat())).collect();
-    let ahead: Vec<_> = ahead.iter().map(|(number, bytes)| (*number, &bytes[..])).collect();
-    assert_eq!(recover(&snapshots, &ahead).as_ref(), Ok(&found), "{point}");
-    found.discard
+    let padded: Vec<_> = logs.iter().map(|(number, bytes)| (*number, [bytes, &[0; 50][..]].concat())).collect();
+    let padded: Vec<_> = padded.iter().map(|(number, bytes)| (*number, &bytes[..])).collect();
+    assert_eq!(recover(&snapshots, &padded).as_ref(), Ok(&recovered), "{crash_point}");
+    recovered.discard
 }
 
 /// Writes a log, rotates it at entry 3, optionally publishes the snapshot, and appends two entries. Also returns the
 /// last index of the published snapshot, or 0.
-fn sealed_twice(dir: &TempDir, published: bool) -> (Wal, History, u64) {
-    let (mut wal, mut history) = begin(dir);
-    let made = history.seal(&mut wal, 3).unwrap().make().unwrap();
+fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
+    let (mut wal, mut history) = sample_log(dir);
+    let made = history.rotate(&mut wal, 3).unwrap().make().unwrap();
     if published {
         wal.publish(made).unwrap().unwrap();
-        until_names(&dir.0, &["snapshot.2", "wal.2"]);
+        wait_for_files(&dir.0, &["snapshot.2", "wal.2"]);
     } else {
         drop(made);
     }
@@ -132,52 +135,52 @@ fn sealed_twice(dir: &TempDir, published: bool) -> (Wal, History, u64) {
 }
 
 #[test]
-fn a_crash_at_any_point_of_sealing_and_publishing_leaves_a_node_that_starts() {
+fn recovers_from_any_crash_during_rotate_and_publish() {
     for published in [false, true] {
         let dir = TempDir::new();
-        let (mut wal, history, base) = sealed_twice(&dir, published);
+        let (mut wal, history, base) = rotated_log(&dir, published);
         let before = files(&dir.0);
-        let made = history.seal(&mut wal, 8).unwrap().make().unwrap();
+        let made = history.rotate(&mut wal, 8).unwrap().make().unwrap();
         let after = files(&dir.0);
         let (opening, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
 
         // A crash while the new file is written.
-        for (at, left) in torn(opening).iter().enumerate() {
-            let point = format!("seal, {at}: {} of {} bytes", left.len(), opening.len());
-            let left_files = with(&before, "wal.3", left);
-            let discard = recovers(&left_files, &history, base, &point);
-            assert_eq!(discard == [3], left != opening, "{point}");
-            if at % 97 == 0 || left == opening {
-                let notes = boots(&left_files, &history, base, &point);
-                let shown = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
-                assert_eq!((shown, notes.len()), (left != opening, discard.len()), "{point}: {notes:?}");
+        for (at, state) in torn_writes(opening).iter().enumerate() {
+            let crash_point = format!("seal, {at}: {} of {} bytes", state.len(), opening.len());
+            let crashed_files = with_file(&before, "wal.3", state);
+            let discard = assert_recovers(&crashed_files, &history, base, &crash_point);
+            assert_eq!(discard == [3], state != opening, "{crash_point}");
+            if at % 97 == 0 || state == opening {
+                let notes = assert_boots(&crashed_files, &history, base, &crash_point);
+                let is_reported = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
+                assert_eq!((is_reported, notes.len()), (state != opening, discard.len()), "{crash_point}: {notes:?}");
             }
         }
         // A crash while the snapshot is written.
-        let sealed = with(&before, "wal.3", opening);
+        let sealed = with_file(&before, "wal.3", opening);
         for len in [0, 1, snapshot.len() / 2, snapshot.len()] {
-            boots(&with(&sealed, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
+            assert_boots(&with_file(&sealed, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
         }
         // A crash after the rename, while the old files are deleted.
         wal.publish(made).unwrap().unwrap();
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
-        for left in being_deleted(&with(&sealed, "snapshot.3", snapshot), garbage) {
-            let point = format!("publish: {:?}", left.keys());
-            recovers(&left, &history, 8, &point);
-            boots(&left, &history, 8, &point);
+        for state in partial_deletions(&with_file(&sealed, "snapshot.3", snapshot), garbage) {
+            let crash_point = format!("publish: {:?}", state.keys());
+            assert_recovers(&state, &history, 8, &crash_point);
+            assert_boots(&state, &history, 8, &crash_point);
         }
     }
 }
 
 #[test]
-fn a_snapshot_that_a_crash_prevented_is_still_due() {
+fn interrupted_snapshot_is_still_due_after_restart() {
     let dir = TempDir::new();
-    let (wal, history, _) = sealed_twice(&dir, true);
+    let (wal, history, _) = rotated_log(&dir, true);
     let grown = wal.grown_bytes();
     drop(wal);
     let mut wal = dir.open().unwrap().wal;
     assert_eq!(wal.grown_bytes(), grown, "all sealed files have their snapshot");
-    drop(history.seal(&mut wal, 8).unwrap());
+    drop(history.rotate(&mut wal, 8).unwrap());
     assert_eq!(wal.grown_bytes(), 0);
     drop(wal);
     assert!(dir.open().unwrap().wal.grown_bytes() > grown);
@@ -187,108 +190,130 @@ fn a_snapshot_that_a_crash_prevented_is_still_due() {
 /// is committed. If it then rotates the log, for example to replace a corrupt snapshot, the new file has an earlier
 /// base.
 #[test]
-fn a_log_may_be_sealed_at_an_earlier_entry_than_before_a_restart() {
-    for (rotten, through) in [(false, 5), (true, 3)] {
+fn rotation_after_restart_may_use_an_earlier_base() {
+    for (corrupt_snapshot, base) in [(false, 5), (true, 3)] {
         let dir = TempDir::new();
-        let (mut wal, history, _) = sealed_twice(&dir, true);
-        drop(history.seal(&mut wal, 8).unwrap());
+        let (mut wal, history, _) = rotated_log(&dir, true);
+        drop(history.rotate(&mut wal, 8).unwrap());
         drop(wal);
         let opened = dir.open().unwrap();
-        history.expect(&opened, 3);
+        history.assert_recovered(&opened, 3);
         let (mut wal, before) = (opened.wal, files(&dir.0));
-        if rotten {
+        if corrupt_snapshot {
             fs::write(dir.0.join("snapshot.2"), "rotten").unwrap();
         }
-        let made = history.seal(&mut wal, through).unwrap().make().unwrap();
-        assert_eq!(made.meta(), history.snapshot(through).0);
+        let made = history.rotate(&mut wal, base).unwrap().make().unwrap();
+        assert_eq!(made.meta(), history.snapshot(base).0);
 
         let after = files(&dir.0);
-        for left in torn(&after["wal.4"]) {
-            recovers(&with(&before, "wal.4", &left), &history, 3, "seal");
+        for state in torn_writes(&after["wal.4"]) {
+            assert_recovers(&with_file(&before, "wal.4", &state), &history, 3, "seal");
         }
-        boots(&with(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
+        assert_boots(&with_file(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
         wal.publish(made).unwrap().unwrap();
-        let published = with(&with(&before, "wal.4", &after["wal.4"]), "snapshot.4", &after["snapshot.4.tmp"]);
-        for left in being_deleted(&with(&published, "snapshot.2", b"rotten"), &["snapshot.2", "wal.2", "wal.3"]) {
-            boots(&left, &history, through, "published");
+        let published =
+            with_file(&with_file(&before, "wal.4", &after["wal.4"]), "snapshot.4", &after["snapshot.4.tmp"]);
+        for state in
+            partial_deletions(&with_file(&published, "snapshot.2", b"rotten"), &["snapshot.2", "wal.2", "wal.3"])
+        {
+            assert_boots(&state, &history, base, "published");
         }
     }
 }
 
 #[test]
-fn a_crash_at_any_point_of_installing_leaves_a_node_that_starts() {
+fn recovers_from_any_crash_during_install() {
     for published in [false, true] {
         let dir = TempDir::new();
-        let (mut wal, old, base) = sealed_twice(&dir, published);
+        let (mut wal, old, base) = rotated_log(&dir, published);
         let before = files(&dir.0);
         // The leader's log is longer, and differs from index 9 on.
         let mut new = old.clone();
-        new.note(&[vote(5, 2), Record::Truncate { from: 9 }, entry(9, 5, "IX"), entry(10, 5, "X")]);
+        new.apply(&[vote(5, 2), Record::Truncate { from: 9 }, entry(9, 5, "IX"), entry(10, 5, "X")]);
         let (meta, text) = new.snapshot(10);
         let stored = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
         assert_eq!(stored.store().identity(), new.store(10).identity());
         let (file, store) = wal.install(&new.opening(10), stored).unwrap();
         assert_eq!((file.meta(), store), (meta, new.store(10)));
-        let opening = written(&wal.active.path);
+        let opening = read_trimmed(&wal.active.path);
         assert_eq!(wal.log_bytes(), opening.len() as u64);
 
         // A crash while the snapshot is received.
-        for piece in pieces(meta, &text, 100) {
-            boots(&with(&before, "received.1.tmp", &text.as_bytes()[..piece.offset as usize]), &old, base, "receive");
+        for chunk in chunks(meta, &text, 100) {
+            assert_boots(
+                &with_file(&before, "received.1.tmp", &text.as_bytes()[..chunk.offset as usize]),
+                &old,
+                base,
+                "receive",
+            );
         }
         // A crash while the new file is written, or before the snapshot is renamed.
-        let received = with(&before, "received.1.tmp", text.as_bytes());
-        for (at, left) in torn(&opening).iter().enumerate() {
-            let point = format!("install, {at}: {} of {} bytes", left.len(), opening.len());
-            let left_files = with(&received, "wal.3", left);
-            assert_eq!(recovers(&left_files, &old, base, &point), [3], "{point}");
-            if at % 97 == 0 || *left == opening {
-                boots(&left_files, &old, base, &point);
+        let received = with_file(&before, "received.1.tmp", text.as_bytes());
+        for (at, state) in torn_writes(&opening).iter().enumerate() {
+            let crash_point = format!("install, {at}: {} of {} bytes", state.len(), opening.len());
+            let crashed_files = with_file(&received, "wal.3", state);
+            assert_eq!(assert_recovers(&crashed_files, &old, base, &crash_point), [3], "{crash_point}");
+            if at % 97 == 0 || *state == opening {
+                assert_boots(&crashed_files, &old, base, &crash_point);
             }
         }
         // A crash after the rename, while the old files are deleted.
-        let installed = with(&with(&before, "wal.3", &opening), "snapshot.3", text.as_bytes());
+        let installed = with_file(&with_file(&before, "wal.3", &opening), "snapshot.3", text.as_bytes());
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
-        for left in being_deleted(&installed, garbage) {
-            let point = format!("installed: {:?}", left.keys());
-            recovers(&left, &new, 10, &point);
-            boots(&left, &new, 10, &point);
+        for state in partial_deletions(&installed, garbage) {
+            let crash_point = format!("installed: {:?}", state.keys());
+            assert_recovers(&state, &new, 10, &crash_point);
+            assert_boots(&state, &new, 10, &crash_point);
         }
     }
 }
 
 /// The existing log already contains the new file's base, so recovery succeeds with or without the snapshot.
 #[test]
-fn a_crash_while_a_snapshot_is_installed_of_what_the_log_holds_already_loses_nothing() {
+fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let dir = TempDir::new();
-    let (mut wal, history) = begin(&dir);
+    let (mut wal, history) = sample_log(&dir);
     let before = files(&dir.0);
     let (meta, text) = history.snapshot(6);
     let stored = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
     wal.install(&history.opening(6), stored).unwrap();
-    let opening = written(&wal.active.path);
-    for left in torn(&opening) {
-        let kept = left == opening;
-        let left = with(&before, "wal.2", &left);
-        assert_eq!(recovers(&left, &history, 0, "install").is_empty(), kept);
+    let opening = read_trimmed(&wal.active.path);
+    for state in torn_writes(&opening) {
+        let kept = state == opening;
+        let state = with_file(&before, "wal.2", &state);
+        assert_eq!(assert_recovers(&state, &history, 0, "install").is_empty(), kept);
     }
-    boots(&with(&with(&before, "wal.2", &opening), "received.1.tmp", text.as_bytes()), &history, 0, "install");
-    boots(&with(&with(&before, "wal.2", &opening), "snapshot.2", text.as_bytes()), &history, 6, "installed");
+    assert_boots(
+        &with_file(&with_file(&before, "wal.2", &opening), "received.1.tmp", text.as_bytes()),
+        &history,
+        0,
+        "install",
+    );
+    assert_boots(
+        &with_file(&with_file(&before, "wal.2", &opening), "snapshot.2", text.as_bytes()),
+        &history,
+        6,
+        "installed",
+    );
 }
 
 #[test]
-fn what_no_crash_leaves_is_refused() {
+fn corruption_that_no_crash_can_cause_is_rejected() {
     let mut history = History::default();
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
-    history.note(&batch);
-    let first = log_of(&OWNER, std::slice::from_ref(&batch)).0;
+    history.apply(&batch);
+    let first = encode_log(&OWNER, std::slice::from_ref(&batch)).0;
     let opening = history.opening(2);
-    let second = log_of(&OWNER, std::slice::from_ref(&opening)).0;
+    let second = encode_log(&OWNER, std::slice::from_ref(&opening)).0;
     let (meta, _) = history.snapshot(2);
-    let refused = |snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])], at: u64, why: &str| {
-        let Corruption { file, what, .. } = recover(snapshots, logs).map(|_| why).unwrap_err();
-        assert!(file == at && what.contains(why), "wal.{file}: {what}, not wal.{at}: {why}");
-    };
+    let assert_rejected =
+        |snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])], file_number: u64, expected: &str| {
+            let Corruption { file, what, .. } = recover(snapshots, logs).map(|_| expected).unwrap_err();
+            assert!(
+                file == file_number && what.contains(expected),
+                "wal.{file}: {what}, not wal.{file_number}: {expected}"
+            );
+        };
     // Valid directories.
     recover(&[], &[(1, &first)]).unwrap();
     recover(&[], &[(1, &first), (2, &second)]).unwrap();
@@ -297,55 +322,60 @@ fn what_no_crash_leaves_is_refused() {
     assert_eq!(recover(&[], &[]).unwrap().active, 1);
 
     // Missing files.
-    refused(&[], &[(2, &second)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
-    refused(&[(2, meta)], &[(1, &first)], 2, "the file is missing, but snapshot.2 exists");
-    refused(&[(2, meta)], &[], 2, "the file is missing, but snapshot.2 exists");
-    refused(&[], &[(1, &first), (3, &second)], 2, "the file is missing, but wal.3 exists");
+    assert_rejected(&[], &[(2, &second)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
+    assert_rejected(&[(2, meta)], &[(1, &first)], 2, "the file is missing, but snapshot.2 exists");
+    assert_rejected(&[(2, meta)], &[], 2, "the file is missing, but snapshot.2 exists");
+    assert_rejected(&[], &[(1, &first), (3, &second)], 2, "the file is missing, but wal.3 exists");
     // A torn write in a file that is not the last, or whose snapshot exists.
-    refused(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "because wal.2 exists");
-    refused(&[], &[(1, b""), (2, &second)], 1, "the first records are missing");
+    assert_rejected(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "because wal.2 exists");
+    assert_rejected(&[], &[(1, b""), (2, &second)], 1, "the first records are missing");
     let torn = &second[..second.len() - 1];
-    refused(&[], &[(1, &first), (2, torn), (3, &second)], 2, "because wal.3 exists");
-    refused(&[(2, meta)], &[(2, torn)], 2, "because snapshot.2 exists");
-    refused(&[(2, meta)], &[(2, b"")], 2, "the first records are missing");
+    assert_rejected(&[], &[(1, &first), (2, torn), (3, &second)], 2, "because wal.3 exists");
+    assert_rejected(&[(2, meta)], &[(2, torn)], 2, "because snapshot.2 exists");
+    assert_rejected(&[(2, meta)], &[(2, b"")], 2, "the first records are missing");
     // A file of another node or of another disk.
-    let other = log_of(&Owner { disk: DiskId(1), ..OWNER }, std::slice::from_ref(&opening)).0;
-    refused(&[], &[(1, &first), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
+    let other = encode_log(&Owner { disk: DiskId(1), ..OWNER }, std::slice::from_ref(&opening)).0;
+    assert_rejected(&[], &[(1, &first), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
     // Base records that are misplaced, or contradict the preceding log.
-    let wrong = |change: &dyn Fn(&mut Vec<Record>)| {
+    let edited_log = |change: &dyn Fn(&mut Vec<Record>)| {
         let mut opening = opening.clone();
         change(&mut opening);
-        log_of(&OWNER, &[opening]).0
+        encode_log(&OWNER, &[opening]).0
     };
     let id = meta.last;
-    let summed = wrong(&|records| records[0] = Record::Base { id, sum: meta.sum ^ 1 });
-    refused(&[], &[(1, &first), (2, &summed)], 2, "has checksum");
-    refused(&[(2, meta)], &[(2, &summed)], 2, "the snapshot has checksum");
+    let bad_checksum = edited_log(&|records| records[0] = Record::Base { id, sum: meta.sum ^ 1 });
+    assert_rejected(&[], &[(1, &first), (2, &bad_checksum)], 2, "has checksum");
+    assert_rejected(&[(2, meta)], &[(2, &bad_checksum)], 2, "the snapshot has checksum");
     let earlier = SnapshotMeta { last: history.0.entry(1).unwrap().id, ..meta };
-    refused(&[(2, earlier)], &[(2, &second)], 2, "but the snapshot ends at 1@1");
-    refused(&[], &[(1, &first), (2, &wrong(&|records| drop(records.remove(0))))], 2, "must start with a base record");
-    let twice = wrong(&|records| records.push(records[0].clone()));
-    refused(&[], &[(1, &first), (2, &twice)], 2, "only allowed at the start of a file");
-    refused(&[], &[(1, &second)], 1, "only allowed at the start of a file");
+    assert_rejected(&[(2, earlier)], &[(2, &second)], 2, "but the snapshot ends at 1@1");
+    assert_rejected(
+        &[],
+        &[(1, &first), (2, &edited_log(&|records| drop(records.remove(0))))],
+        2,
+        "must start with a base record",
+    );
+    let twice = edited_log(&|records| records.push(records[0].clone()));
+    assert_rejected(&[], &[(1, &first), (2, &twice)], 2, "only allowed at the start of a file");
+    assert_rejected(&[], &[(1, &second)], 1, "only allowed at the start of a file");
     // An interrupted install is discarded, unless more was written after it.
-    let far = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
-    let unfounded = log_of(&OWNER, &[vec![far.clone(), vote(1, 1)]]).0;
-    assert_eq!(recover(&[], &[(1, &first), (2, &unfounded)]).unwrap().discard, [2]);
-    let more = log_of(&OWNER, &[vec![far, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
-    refused(&[], &[(1, &first), (2, &more)], 2, "the snapshot of its base record is missing");
-    refused(&[], &[(1, &first), (2, &unfounded), (3, &second)], 2, "because wal.3 exists");
+    let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
+    let missing_base = encode_log(&OWNER, &[vec![unknown_base.clone(), vote(1, 1)]]).0;
+    assert_eq!(recover(&[], &[(1, &first), (2, &missing_base)]).unwrap().discard, [2]);
+    let more = encode_log(&OWNER, &[vec![unknown_base, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
+    assert_rejected(&[], &[(1, &first), (2, &more)], 2, "the snapshot of its base record is missing");
+    assert_rejected(&[], &[(1, &first), (2, &missing_base), (3, &second)], 2, "because wal.3 exists");
 }
 
 #[test]
-fn a_flipped_bit_in_a_later_file_is_refused_or_undone_but_never_believed() {
+fn flipped_bit_in_a_later_file_is_detected() {
     let mut history = History::default();
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
-    history.note(&batch);
-    let first = log_of(&OWNER, &[batch]).0;
-    let opening = log_of(&OWNER, &[history.opening(1)]).0;
+    history.apply(&batch);
+    let first = encode_log(&OWNER, &[batch]).0;
+    let opening = encode_log(&OWNER, &[history.opening(1)]).0;
     let before = history.0.clone();
-    history.note(&[entry(3, 1, "three")]);
-    let second = log_of(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
+    history.apply(&[entry(3, 1, "three")]);
+    let second = encode_log(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
     let (meta, _) = history.snapshot(1);
     let compacted = |mut log: Persistent| {
         log.compact(meta.last, meta.sum);
@@ -356,11 +386,13 @@ fn a_flipped_bit_in_a_later_file_is_refused_or_undone_but_never_believed() {
         damaged[at] ^= 1 << (at % 8);
         // In the last batch, corruption is indistinguishable from a torn write.
         match recover(&[], &[(1, &first), (2, &damaged)]) {
-            Ok(found) => assert!(at >= opening.len() && found.log.persistent == before, "byte {at}"),
+            Ok(recovered) => assert!(at >= opening.len() && recovered.log.persistent == before, "byte {at}"),
             Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
         }
         match recover(&[(2, meta)], &[(2, &damaged)]) {
-            Ok(found) => assert!(at >= opening.len() && found.log.persistent == compacted(before.clone()), "byte {at}"),
+            Ok(recovered) => {
+                assert!(at >= opening.len() && recovered.log.persistent == compacted(before.clone()), "byte {at}")
+            }
             Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
         }
     }
@@ -368,19 +400,19 @@ fn a_flipped_bit_in_a_later_file_is_refused_or_undone_but_never_believed() {
     for at in 0..opening.len() {
         let mut damaged = opening.clone();
         damaged[at] ^= 1 << (at % 8);
-        let found = recover(&[], &[(1, &first), (2, &damaged)]).unwrap();
-        assert_eq!((found.discard, found.log.persistent), (vec![2], before.clone()), "byte {at}");
+        let recovered = recover(&[], &[(1, &first), (2, &damaged)]).unwrap();
+        assert_eq!((recovered.discard, recovered.log.persistent), (vec![2], before.clone()), "byte {at}");
         assert_eq!(recover(&[(2, meta)], &[(2, &damaged)]).unwrap_err().file, 2, "byte {at}");
     }
 }
 
 #[test]
-fn a_damaged_snapshot_is_refused_and_everything_left_as_it_is() {
+fn corrupt_snapshot_is_rejected_unchanged() {
     let dir = TempDir::new();
-    let (wal, _, _) = sealed_twice(&dir, true);
+    let (wal, _, _) = rotated_log(&dir, true);
     drop(wal);
     let path = dir.0.join("snapshot.2");
-    let good = written(&path);
+    let good = read_trimmed(&path);
     for at in 0..=good.len() {
         let mut damaged = good.clone();
         match damaged.get_mut(at) {

@@ -4,14 +4,14 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
-use super::error::{DiskError, OrCannot};
+use super::error::{DiskError, IoContext};
 use super::log_text::{FIRST_FILE, wal_name};
 use crate::text::number;
 
-const LOCK: &str = "lock";
+const LOCK_FILE: &str = "lock";
 
 /// The name prefixes of this program's `.tmp` files.
-const TEMPORARY: [&str; 4] = ["snapshot.", "received.", "wal.", "format."];
+const TEMP_PREFIXES: [&str; 4] = ["snapshot.", "received.", "wal.", "format."];
 
 /// Returns the file name of the snapshot that covers everything before `wal.<number>`.
 pub(super) fn snapshot_name(number: u64) -> String {
@@ -30,20 +30,20 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn list(dir: &Path) -> Result<Files, DiskError> {
-        Files::list_names(dir).or_cannot("list the directory", dir)
+        Files::try_list(dir).context("list the directory", dir)
     }
 
-    fn list_names(dir: &Path) -> io::Result<Files> {
+    fn try_list(dir: &Path) -> io::Result<Files> {
         let mut files = Files::default();
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();
             let Some(name) = name.to_str() else { continue };
-            let numbered = |head: &str, least| number(name.strip_prefix(head)?).filter(|number| *number >= least);
-            if let Some(number) = numbered("wal.", FIRST_FILE) {
+            let parse_number = |prefix: &str, min| number(name.strip_prefix(prefix)?).filter(|number| *number >= min);
+            if let Some(number) = parse_number("wal.", FIRST_FILE) {
                 files.wals.push(number);
-            } else if let Some(number) = numbered("snapshot.", FIRST_FILE + 1) {
+            } else if let Some(number) = parse_number("snapshot.", FIRST_FILE + 1) {
                 files.snapshots.push(number);
-            } else if name.ends_with(".tmp") && TEMPORARY.iter().any(|kind| name.starts_with(kind)) {
+            } else if name.ends_with(".tmp") && TEMP_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
                 files.temporary.push(dir.join(name));
             }
         }
@@ -53,7 +53,7 @@ impl Files {
 
 pub(super) fn open_log(path: &Path, create: bool) -> Result<File, DiskError> {
     let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(path);
-    file.or_cannot("open the log", path)
+    file.context("open the log", path)
 }
 
 /// Reads a log file up to its reported length. Reading until EOF would never finish on a device such as `/dev/full`.
@@ -66,13 +66,13 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
         file.take(len).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
-    read().or_cannot("read the log", path)
+    read().context("read the log", path)
 }
 
 /// Removes all files numbered below `snapshot`. Errors are ignored: a leftover file only wastes space until the next
 /// startup removes it.
-pub(super) fn sweep(dir: &Path, snapshot: u64) {
-    let Ok(files) = Files::list_names(dir) else { return };
+pub(super) fn remove_obsolete(dir: &Path, snapshot: u64) {
+    let Ok(files) = Files::try_list(dir) else { return };
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
     let old = files.snapshots.iter().filter(|number| **number < snapshot);
     for path in wals.chain(old.map(|number| dir.join(snapshot_name(*number)))) {
@@ -84,10 +84,10 @@ pub(super) fn sweep(dir: &Path, snapshot: u64) {
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".tmp");
-    let new = path.with_file_name(name);
-    let written = File::create(&new).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    written.or_cannot("write the file", &new)?;
-    fs::rename(&new, path).or_cannot("rename the file", &new)?;
+    let temp_path = path.with_file_name(name);
+    let result = File::create(&temp_path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+    result.context("write the file", &temp_path)?;
+    fs::rename(&temp_path, path).context("rename the file", &temp_path)?;
     path.parent().map_or(Ok(()), sync)
 }
 
@@ -102,14 +102,10 @@ pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
 /// Creates the directory if needed, and locks it. The kernel releases the lock when the returned file is closed, even
 /// if the process is killed.
 pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
-    fs::create_dir_all(dir).or_cannot("create the directory", dir)?;
-    let path = dir.join(LOCK);
-    let file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .open(&path)
-        .or_cannot("open the lock file", &path)?;
+    fs::create_dir_all(dir).context("create the directory", dir)?;
+    let path = dir.join(LOCK_FILE);
+    let file =
+        OpenOptions::new().write(true).create(true).truncate(false).open(&path).context("open the lock file", &path)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(DiskError::new(
@@ -117,41 +113,41 @@ pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
             "the directory is in use by another node",
             "stop that node, or choose another directory with --data-dir",
         )),
-        Err(TryLockError::Error(error)) => Err(cannot_lock(dir, &error)),
+        Err(TryLockError::Error(error)) => Err(lock_error(dir, &error)),
     }
 }
 
 /// Returns the error for a failed lock call. The likely cause is a network drive that does not support locks.
-fn cannot_lock(dir: &Path, error: &io::Error) -> DiskError {
+fn lock_error(dir: &Path, error: &io::Error) -> DiskError {
     let help = "network drives may not support locks; choose a local directory with --data-dir";
     DiskError::new(dir, format!("cannot lock the directory: {error}"), help)
 }
 
 /// Syncs the directory, which makes the creation, renaming and removal of its files durable.
 pub(super) fn sync(dir: &Path) -> Result<(), DiskError> {
-    sync_names(dir).or_cannot("sync the directory", dir)
+    sync_dir(dir).context("sync the directory", dir)
 }
 
 /// Syncs all ancestors of `dir`, since an earlier process may have created any of them and been killed before syncing.
 /// Skips an ancestor that does not permit or support a sync, because this program cannot have created it.
 pub(super) fn sync_parents(dir: &Path) -> Result<(), DiskError> {
-    let whole = dir.canonicalize().or_cannot("find the directory", dir)?;
-    for parent in whole.ancestors().skip(1) {
-        match sync_names(parent) {
+    let absolute = dir.canonicalize().context("find the directory", dir)?;
+    for parent in absolute.ancestors().skip(1) {
+        match sync_dir(parent) {
             Ok(()) => {}
-            Err(error) if tolerable(error.kind()) => {}
+            Err(error) if is_ignorable(error.kind()) => {}
             Err(error) => return Err(DiskError::io(parent, "sync the directory", &error)),
         }
     }
     Ok(())
 }
 
-fn tolerable(kind: ErrorKind) -> bool {
+fn is_ignorable(kind: ErrorKind) -> bool {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     matches!(kind, PermissionDenied | InvalidInput | Unsupported | ReadOnlyFilesystem)
 }
 
-fn sync_names(dir: &Path) -> io::Result<()> {
+fn sync_dir(dir: &Path) -> io::Result<()> {
     // Other systems cannot open a directory as a file, and do not need this sync.
     if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
@@ -162,9 +158,9 @@ mod tests {
 
     /// The codes are ENOLCK, ENOSYS and EOPNOTSUPP on Linux.
     #[test]
-    fn a_drive_without_locks_is_not_called_broken() {
+    fn unsupported_lock_suggests_a_local_directory() {
         for code in [37, 38, 95] {
-            let text = cannot_lock(Path::new("/mnt/lab"), &io::Error::from_raw_os_error(code)).to_string();
+            let text = lock_error(Path::new("/mnt/lab"), &io::Error::from_raw_os_error(code)).to_string();
             assert!(text.starts_with("/mnt/lab: cannot lock the directory: "), "{text}");
             assert!(text.ends_with("choose a local directory with --data-dir"), "{text}");
         }

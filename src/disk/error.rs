@@ -28,37 +28,37 @@ impl fmt::Display for DiskError {
 impl std::error::Error for DiskError {}
 
 /// The advice for corrupt data. Assumes that the rest of the cluster is healthy.
-const START_ANEW: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
+const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
  Docker: its volume), start with an empty one, and run `client readmit N`";
 
-const RUN_ITS_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
+const HELP_OTHER_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
 
 /// Converts an I/O error into a [`DiskError`] that names the failed action.
-pub(super) trait OrCannot<T> {
+pub(super) trait IoContext<T> {
     /// Adds `path` and the message "cannot `action`" to the error.
-    fn or_cannot(self, doing: &str, path: &Path) -> Result<T, DiskError>;
+    fn context(self, action: &str, path: &Path) -> Result<T, DiskError>;
 }
 
-impl<T> OrCannot<T> for io::Result<T> {
-    fn or_cannot(self, doing: &str, path: &Path) -> Result<T, DiskError> {
-        self.map_err(|error| DiskError::io(path, doing, &error))
+impl<T> IoContext<T> for io::Result<T> {
+    fn context(self, action: &str, path: &Path) -> Result<T, DiskError> {
+        self.map_err(|error| DiskError::io(path, action, &error))
     }
 }
 
 /// Returns whether the disk is full, or a quota or file size limit is reached.
-pub(super) fn has_no_room(error: &io::Error) -> bool {
+pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
 /// Returns the error for a corrupt log file in `dir`.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
-    let help = if corruption.is_foreign { RUN_ITS_VERSION } else { START_ANEW };
+    let help = if corruption.is_foreign { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
     DiskError::new(&dir.join(wal_name(corruption.file)), corruption.to_string(), help)
 }
 
 impl DiskError {
-    pub(super) fn damaged_snapshot(path: &Path, what: &str) -> DiskError {
-        DiskError::new(path, format!("invalid snapshot: {what}"), START_ANEW)
+    pub(super) fn corrupt_snapshot(path: &Path, what: &str) -> DiskError {
+        DiskError::new(path, format!("invalid snapshot: {what}"), HELP_DATA_LOST)
     }
 
     pub(super) fn new(path: &Path, what: impl Into<String>, help: impl Into<String>) -> DiskError {
@@ -66,8 +66,8 @@ impl DiskError {
     }
 
     /// Wraps an I/O error in the message "cannot `action`", with advice that depends on the error's kind.
-    pub(super) fn io(path: &Path, doing: &str, error: &io::Error) -> DiskError {
-        let no_room = has_no_room(error);
+    pub(super) fn io(path: &Path, action: &str, error: &io::Error) -> DiskError {
+        let no_room = is_out_of_space(error);
         let help = match error.kind() {
             _ if no_room => "free some disk space and restart the node; no acknowledged data is lost",
             ErrorKind::PermissionDenied => {
@@ -86,6 +86,6 @@ impl DiskError {
             }
             _ => "check the disk and the kernel log, then restart the node; no acknowledged data is lost",
         };
-        DiskError { no_room, ..DiskError::new(path, format!("cannot {doing}: {error}"), help) }
+        DiskError { no_room, ..DiskError::new(path, format!("cannot {action}: {error}"), help) }
     }
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::log_text::sum_through;
-use super::tests::{TempDir, entry, vote, written};
+use super::log_text::checksum_up_to;
+use super::tests::{TempDir, entry, read_trimmed, vote};
 use super::{DiskError, Opened, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
 use crate::effort::{takes_linear_time, work_time};
 use crate::store::Store;
@@ -39,23 +39,23 @@ impl History {
     /// Appends a batch to both the WAL and the model.
     pub(super) fn append(&mut self, wal: &mut Wal, records: &[Record]) {
         wal.append(records).unwrap();
-        self.note(records);
+        self.apply(records);
     }
 
-    pub(super) fn note(&mut self, records: &[Record]) {
+    pub(super) fn apply(&mut self, records: &[Record]) {
         for record in records {
             self.0.apply(record.clone()).unwrap();
         }
     }
 
-    pub(super) fn sum(&self, index: u64) -> u32 {
-        sum_through(&self.0, None, self.0.entry(index).unwrap().id)
+    pub(super) fn checksum(&self, index: u64) -> u32 {
+        checksum_up_to(&self.0, None, self.0.entry(index).unwrap().id)
     }
 
     /// Builds an opening batch, like [`Raft::opening`](crate::raft::Raft::opening).
     pub(super) fn opening(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;
-        let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.sum(index) };
+        let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.checksum(index) };
         let mut records = vec![base, Record::Vote { term: *current_term, voted_for: *voted_for }];
         records.push(Record::Identity(identity.clone()));
         records.extend(entries[index as usize..].iter().cloned().map(Record::Entry));
@@ -63,8 +63,8 @@ impl History {
     }
 
     /// Rotates the log, with the entry at `index` as the new base.
-    pub(super) fn seal(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
-        wal.seal(&self.opening(index), self.store(index))
+    pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
+        wal.rotate(&self.opening(index), self.store(index))
     }
 
     pub(super) fn store(&self, index: u64) -> Store {
@@ -79,23 +79,23 @@ impl History {
     pub(super) fn snapshot(&self, index: u64) -> (SnapshotMeta, String) {
         let mut text = Vec::new();
         let id = self.0.entry(index).unwrap().id;
-        let meta = snapshot::write(&self.store(index), id, self.sum(index), &mut text).unwrap();
+        let meta = snapshot::write(&self.store(index), id, self.checksum(index), &mut text).unwrap();
         (meta, String::from_utf8(text).unwrap())
     }
 
     /// Asserts that the recovered state equals the model, compacted up to `base`.
-    pub(super) fn expect(&self, opened: &Opened, base: u64) {
-        self.expect_parts(&opened.persistent, &opened.store, base);
+    pub(super) fn assert_recovered(&self, opened: &Opened, base: u64) {
+        self.assert_state(&opened.persistent, &opened.store, base);
         let meta = opened.snapshot.as_ref().map(|file| file.meta());
         assert_eq!(meta, (base > 0).then(|| self.snapshot(base).0));
     }
 
-    pub(super) fn expect_parts(&self, found: &Persistent, store: &Store, base: u64) {
-        let mut whole = self.0.clone();
+    pub(super) fn assert_state(&self, actual: &Persistent, store: &Store, base: u64) {
+        let mut expected = self.0.clone();
         if base > 0 {
-            whole.compact(whole.entry(base).unwrap().id, self.sum(base));
+            expected.compact(expected.entry(base).unwrap().id, self.checksum(base));
         }
-        assert_eq!(*found, whole);
+        assert_eq!(*actual, expected);
         assert_eq!(*store, self.store(base));
     }
 }
@@ -118,7 +118,7 @@ pub(super) fn identity() -> Record {
 }
 
 /// Opens `dir` and writes a log with 7 entries to `wal.1`.
-pub(super) fn begin(dir: &TempDir) -> (Wal, History) {
+pub(super) fn sample_log(dir: &TempDir) -> (Wal, History) {
     let (mut wal, mut history) = (dir.open().unwrap().wal, History::default());
     history.append(&mut wal, &[vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")]);
     history.append(&mut wal, &[identity()]);
@@ -135,7 +135,7 @@ pub(super) fn names(dir: &Path) -> BTreeSet<String> {
 }
 
 /// Waits until `dir` has exactly the expected files. Obsolete files are deleted in the background.
-pub(super) fn until_names(dir: &Path, expected: &[&str]) {
+pub(super) fn wait_for_files(dir: &Path, expected: &[&str]) {
     let expected = expected.iter().copied().map(str::to_owned).collect();
     let start = Instant::now();
     while names(dir) != expected {
@@ -144,55 +144,55 @@ pub(super) fn until_names(dir: &Path, expected: &[&str]) {
     }
 }
 
-pub(super) fn pieces(meta: SnapshotMeta, text: &str, bytes: usize) -> Vec<StoreChunk> {
-    let mut pieces = Vec::new();
+pub(super) fn chunks(meta: SnapshotMeta, text: &str, bytes: usize) -> Vec<StoreChunk> {
+    let mut chunks = Vec::new();
     let mut at = 0;
     while at < text.len() {
         let end = text.floor_char_boundary((at + bytes).min(text.len()));
-        pieces.push(StoreChunk { meta, offset: at as u64, data: text[at..end].into() });
+        chunks.push(StoreChunk { meta, offset: at as u64, data: text[at..end].into() });
         at = end;
     }
-    pieces
+    chunks
 }
 
 pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> Stored {
-    for piece in pieces(meta, &text, 50) {
-        match receiver.store(&piece).unwrap() {
-            Received::Through(through) => assert!(through < meta.bytes && through > piece.offset),
+    for chunk in chunks(meta, &text, 50) {
+        match receiver.store(&chunk).unwrap() {
+            Received::Through(received_bytes) => assert!(received_bytes < meta.bytes && received_bytes > chunk.offset),
             Received::Whole(stored) => return *stored,
-            Received::Broken(why) => panic!("{why}"),
+            Received::Broken(reason) => panic!("{reason}"),
         }
     }
     panic!("not whole at its end")
 }
 
 #[test]
-fn a_log_is_sealed_and_its_snapshot_published() {
+fn rotate_and_publish_snapshot() {
     let dir = TempDir::new();
-    let (mut wal, mut history) = begin(&dir);
+    let (mut wal, mut history) = sample_log(&dir);
     let (before, syncs) = (wal.log_bytes(), wal.syncs());
-    let sealed = history.seal(&mut wal, 5).unwrap();
+    let sealed = history.rotate(&mut wal, 5).unwrap();
     assert_eq!((wal.syncs(), wal.active.last_batch), (syncs + 1, 2));
-    let second = written(&wal.active.path).len() as u64;
+    let second = read_trimmed(&wal.active.path).len() as u64;
     assert_eq!(wal.log_bytes(), before + second, "no snapshot covers the first file yet");
     history.append(&mut wal, &[entry(8, 3, "eight")]);
 
     let made = sealed.make().unwrap();
     let (meta, text) = history.snapshot(5);
     assert_eq!(made.meta(), meta);
-    assert_eq!(names(&dir.0), names_of(&["wal.1", "wal.2", "snapshot.2.tmp"]));
+    assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2", "snapshot.2.tmp"]));
     history.append(&mut wal, &[entry(9, 3, "nine")]);
     let file = wal.publish(made).unwrap().unwrap();
     assert_eq!(file.meta(), meta);
-    assert_eq!(wal.log_bytes(), written(&wal.active.path).len() as u64);
-    until_names(&dir.0, &["wal.2", "snapshot.2"]);
+    assert_eq!(wal.log_bytes(), read_trimmed(&wal.active.path).len() as u64);
+    wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
     assert_eq!(fs::read_to_string(dir.0.join("snapshot.2")).unwrap(), text);
     history.append(&mut wal, &[vote(4, 1), Record::Truncate { from: 9 }, entry(9, 4, "other")]);
     let bytes = wal.log_bytes();
     drop(wal);
 
     let opened = dir.open().unwrap();
-    history.expect(&opened, 5);
+    history.assert_recovered(&opened, 5);
     assert_eq!((opened.notes.clone(), opened.new_disk, opened.wal.log_bytes()), (vec![], false, bytes));
     assert_eq!(opened.store.identity().disks.len(), 1);
 }
@@ -202,104 +202,104 @@ fn a_log_is_sealed_and_its_snapshot_published() {
 #[test]
 fn an_entry_before_a_base_can_be_replaced() {
     let dir = TempDir::new();
-    let (mut wal, mut history) = begin(&dir);
+    let (mut wal, mut history) = sample_log(&dir);
     // Drop both snapshot jobs, as if the node were killed before running them.
-    drop(history.seal(&mut wal, 5).unwrap());
+    drop(history.rotate(&mut wal, 5).unwrap());
     history.append(&mut wal, &[vote(4, 1), Record::Truncate { from: 5 }, entry(5, 4, "other"), entry(6, 4, "more")]);
-    drop(history.seal(&mut wal, 6).unwrap());
+    drop(history.rotate(&mut wal, 6).unwrap());
     drop(wal);
-    history.expect(&dir.open().unwrap(), 0);
+    history.assert_recovered(&dir.open().unwrap(), 0);
 }
 
-fn names_of(names: &[&str]) -> BTreeSet<String> {
+fn name_set(names: &[&str]) -> BTreeSet<String> {
     names.iter().copied().map(str::to_owned).collect()
 }
 
 #[test]
-fn an_older_snapshot_is_given_back_when_a_newer_one_was_installed_meanwhile() {
+fn publish_returns_an_outdated_snapshot() {
     let dir = TempDir::new();
-    let (mut wal, mut history) = begin(&dir);
-    let sealed = history.seal(&mut wal, 3).unwrap();
-    history.note(&[entry(8, 3, "eight")]);
+    let (mut wal, mut history) = sample_log(&dir);
+    let sealed = history.rotate(&mut wal, 3).unwrap();
+    history.apply(&[entry(8, 3, "eight")]);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(8));
     wal.install(&history.opening(8), stored).unwrap();
-    until_names(&dir.0, &["wal.3", "snapshot.3"]);
+    wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
     let made = sealed.make().unwrap();
     assert_eq!(made.meta().last.index, 3);
     // The caller gets the outdated snapshot back, so that it can delete it on a background thread.
-    let Published::Outdated(unwanted) = wal.publish(made).unwrap() else { panic!("a newer one is there") };
-    assert_eq!(names(&dir.0), names_of(&["wal.3", "snapshot.3", "snapshot.2.tmp"]));
-    drop(unwanted);
-    until_names(&dir.0, &["wal.3", "snapshot.3"]);
+    let Published::Outdated(outdated) = wal.publish(made).unwrap() else { panic!("a newer one is there") };
+    assert_eq!(names(&dir.0), name_set(&["wal.3", "snapshot.3", "snapshot.2.tmp"]));
+    drop(outdated);
+    wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     history.append(&mut wal, &[entry(9, 3, "nine")]);
     drop(wal);
-    history.expect(&dir.open().unwrap(), 8);
+    history.assert_recovered(&dir.open().unwrap(), 8);
 }
 
 #[test]
-fn a_snapshot_that_nobody_installs_leaves_nothing_behind() {
+fn dropped_snapshot_leaves_no_file() {
     let dir = TempDir::new();
-    let (_wal, history) = begin(&dir);
+    let (_wal, history) = sample_log(&dir);
     let mut receiver = Receiver::new(&dir.0);
     let first = receive(&mut receiver, history.snapshot(4));
     // A second transfer starts before the first snapshot is installed, and is aborted by a third.
     let (meta, text) = history.snapshot(5);
-    receiver.store(&pieces(meta, &text, 50)[0]).unwrap();
+    receiver.store(&chunks(meta, &text, 50)[0]).unwrap();
     let (meta, text) = history.snapshot(4);
-    receiver.store(&pieces(meta, &text, 50)[0]).unwrap();
-    assert_eq!(names(&dir.0), names_of(&["wal.1", "received.1.tmp", "received.3.tmp"]));
+    receiver.store(&chunks(meta, &text, 50)[0]).unwrap();
+    assert_eq!(names(&dir.0), name_set(&["wal.1", "received.1.tmp", "received.3.tmp"]));
     assert_eq!(fs::read_to_string(dir.0.join("received.1.tmp")).unwrap(), text);
     drop(first);
     drop(receiver);
-    assert_eq!(names(&dir.0), names_of(&["wal.1"]));
+    assert_eq!(names(&dir.0), name_set(&["wal.1"]));
 }
 
 #[test]
-fn a_piece_that_does_not_fit_and_a_whole_that_is_not_right_are_broken() {
+fn invalid_chunk_or_snapshot_aborts_the_transfer() {
     let dir = TempDir::new();
-    let (_wal, history) = begin(&dir);
+    let (_wal, history) = sample_log(&dir);
     let (meta, text) = history.snapshot(7);
     let (other, _) = history.snapshot(6);
     let mut receiver = Receiver::new(&dir.0);
-    let mut broken = |chunks: &[(SnapshotMeta, usize, &str)], why: &str| {
+    let mut assert_aborted = |chunks: &[(SnapshotMeta, usize, &str)], reason: &str| {
         for (at, (meta, offset, data)) in chunks.iter().enumerate() {
             let chunk = StoreChunk { meta: *meta, offset: *offset as u64, data: (*data).into() };
             match receiver.store(&chunk).unwrap() {
-                Received::Through(_) => assert!(at + 1 < chunks.len(), "{why}"),
-                Received::Broken(found) => assert!(at + 1 == chunks.len() && found.contains(why), "{found}"),
-                Received::Whole(_) => panic!("{why}: taken as whole"),
+                Received::Through(_) => assert!(at + 1 < chunks.len(), "{reason}"),
+                Received::Broken(found) => assert!(at + 1 == chunks.len() && found.contains(reason), "{found}"),
+                Received::Whole(_) => panic!("{reason}: taken as whole"),
             }
         }
-        assert_eq!(names(&dir.0), names_of(&["wal.1"]), "{why}");
+        assert_eq!(names(&dir.0), name_set(&["wal.1"]), "{reason}");
     };
-    broken(&[(meta, 10, &text[10..])], "but no earlier chunk");
-    broken(&[(meta, 0, &text[..10]), (meta, 11, &text[11..])], "do not follow the 10 stored bytes");
-    broken(&[(meta, 0, &text[..10]), (other, 10, &text[10..])], "bytes 10..");
-    broken(&[(meta, 0, &text[..10]), (meta, 10, &text)], "do not follow");
+    assert_aborted(&[(meta, 10, &text[10..])], "but no earlier chunk");
+    assert_aborted(&[(meta, 0, &text[..10]), (meta, 11, &text[11..])], "do not follow the 10 stored bytes");
+    assert_aborted(&[(meta, 0, &text[..10]), (other, 10, &text[10..])], "bytes 10..");
+    assert_aborted(&[(meta, 0, &text[..10]), (meta, 10, &text)], "do not follow");
     let damaged = text.replacen("four", "f0ur", 1);
-    broken(&[(meta, 0, &damaged)], "of the snapshot");
+    assert_aborted(&[(meta, 0, &damaged)], "of the snapshot");
     let announced = SnapshotMeta { crc: meta.crc ^ 1, ..meta };
-    broken(&[(announced, 0, &text)], "differs from what the leader announced");
+    assert_aborted(&[(announced, 0, &text)], "differs from what the leader announced");
     receive(&mut receiver, (meta, text));
 }
 
 #[test]
-fn a_snapshot_is_read_in_pieces_of_any_length() {
+fn snapshot_is_read_in_chunks_of_any_size() {
     let dir = TempDir::new();
-    let (mut wal, mut history) = begin(&dir);
+    let (mut wal, mut history) = sample_log(&dir);
     history.append(&mut wal, &[entry(8, 3, "ü€🦀 and more of it")]);
-    let sealed = history.seal(&mut wal, 8).unwrap();
+    let sealed = history.rotate(&mut wal, 8).unwrap();
     let file = wal.publish(sealed.make().unwrap()).unwrap().unwrap();
     let (meta, text) = history.snapshot(8);
-    until_names(&dir.0, &["wal.2", "snapshot.2"]);
+    wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
     fs::remove_file(dir.0.join("snapshot.2")).unwrap();
     for bytes in (4..40).chain([1000, 1 << 20]) {
         let mut read = String::new();
         while (read.len() as u64) < meta.bytes {
-            let piece = file.chunk(read.len() as u64, bytes).unwrap();
-            assert!(!piece.is_empty() && piece.len() <= bytes);
-            read.push_str(&piece);
+            let chunk = file.chunk(read.len() as u64, bytes).unwrap();
+            assert!(!chunk.is_empty() && chunk.len() <= bytes);
+            read.push_str(&chunk);
         }
         assert_eq!(read, text);
     }
@@ -311,32 +311,32 @@ fn a_snapshot_is_read_in_pieces_of_any_length() {
 }
 
 #[test]
-fn a_failure_anywhere_closes_the_log_for_ever() {
+fn any_failure_closes_the_log_permanently() {
     // A directory occupies the name of the next log file.
     let dir = TempDir::new();
-    let (mut wal, history) = begin(&dir);
+    let (mut wal, history) = sample_log(&dir);
     fs::create_dir(dir.0.join("wal.2")).unwrap();
-    let error = history.seal(&mut wal, 5).unwrap_err().to_string();
+    let error = history.rotate(&mut wal, 5).unwrap_err().to_string();
     assert!(
         error.contains("wal.2: cannot create the next log file")
             && error.contains("move the existing file or directory away"),
         "{error}"
     );
     fs::remove_dir(dir.0.join("wal.2")).unwrap();
-    for error in [history.seal(&mut wal, 5).unwrap_err(), wal.append(&[entry(8, 3, "x")]).unwrap_err()] {
+    for error in [history.rotate(&mut wal, 5).unwrap_err(), wal.append(&[entry(8, 3, "x")]).unwrap_err()] {
         assert!(error.to_string().contains("the log is closed"), "{error}");
     }
 
     // A directory occupies the name of the snapshot, so the rename fails.
     for installs in [false, true] {
         let dir = TempDir::new();
-        let (mut wal, history) = begin(&dir);
+        let (mut wal, history) = sample_log(&dir);
         fs::create_dir(dir.0.join("snapshot.2")).unwrap();
         let error = if installs {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening(7), stored).unwrap_err()
         } else {
-            let made = history.seal(&mut wal, 5).unwrap().make().unwrap();
+            let made = history.rotate(&mut wal, 5).unwrap().make().unwrap();
             wal.publish(made).unwrap_err()
         };
         assert!(error.to_string().contains(".tmp: cannot rename it to"), "{error}");
@@ -346,11 +346,11 @@ fn a_failure_anywhere_closes_the_log_for_ever() {
 
     // The snapshot must not be renamed before its log file exists.
     let dir = TempDir::new();
-    let (mut wal, history) = begin(&dir);
+    let (mut wal, history) = sample_log(&dir);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
     fs::create_dir(dir.0.join("wal.2")).unwrap();
     wal.install(&history.opening(7), stored).unwrap_err();
-    assert_eq!(names(&dir.0), names_of(&["wal.1", "wal.2"]));
+    assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2"]));
 }
 
 #[test]
@@ -364,13 +364,13 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
             let batch: Vec<Record> = (last - 3..=last).map(|at| entry(at, 1, &text)).collect();
             history.append(&mut wal, &batch);
             // The snapshot job is dropped, so all log files are kept.
-            wal.seal(&history.opening(last - 2), Store::new()).unwrap();
+            wal.rotate(&history.opening(last - 2), Store::new()).unwrap();
         }
         drop(wal);
         let start = work_time();
         let opened = dir.open().unwrap();
-        let taken = work_time() - start;
-        history.expect(&opened, 0);
-        taken
+        let elapsed = work_time() - start;
+        history.assert_recovered(&opened, 0);
+        elapsed
     });
 }

@@ -17,8 +17,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::directory::{self, Files, snapshot_name};
-use super::error::{DiskError, OrCannot, corrupt};
-use super::log_text::{self, RecordPlace, wal_name};
+use super::error::{DiskError, IoContext, corrupt};
+use super::log_text::{self, RecordPosition, wal_name};
 use super::record::{self, Owner};
 use super::recover::Recovery;
 use crate::store::snapshot;
@@ -28,20 +28,20 @@ use crate::types::{Disk, EntryId, Identity, NodeId, Record};
 
 /// The format version that this program writes.
 pub const FORMAT: u64 = 2;
-const NAME: &str = "format";
+const FILE_NAME: &str = "format";
 
-const OLD_SNAPSHOT: &str = "snapshot 1 ";
-const OLD_RECORD: &str = "peer ";
+const V1_SNAPSHOT_PREFIX: &str = "snapshot 1 ";
+const V1_RECORD_PREFIX: &str = "peer ";
 
 /// Returns whether the `format` file exists and contains the current version.
 ///
 /// # Errors
 /// Fails if the file contains a newer version, or is unreadable or malformed.
-pub(super) fn is_marked(dir: &Path) -> Result<bool, DiskError> {
-    let path = dir.join(NAME);
+pub(super) fn is_current(dir: &Path) -> Result<bool, DiskError> {
+    let path = dir.join(FILE_NAME);
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        text => text.or_cannot("read the format of the directory", &path)?,
+        text => text.context("read the format of the directory", &path)?,
     };
     match text.trim().parse::<u64>() {
         Ok(format) if format > FORMAT => Err(DiskError::new(
@@ -58,8 +58,8 @@ pub(super) fn is_marked(dir: &Path) -> Result<bool, DiskError> {
     }
 }
 
-pub(super) fn mark(dir: &Path) -> Result<(), DiskError> {
-    directory::replace(&dir.join(NAME), format!("{FORMAT}\n").as_bytes())
+pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
+    directory::replace(&dir.join(FILE_NAME), format!("{FORMAT}\n").as_bytes())
 }
 
 /// Converts all files of an older format to the current one. Returns whether any file was converted.
@@ -70,63 +70,65 @@ pub(super) fn mark(dir: &Path) -> Result<(), DiskError> {
 pub(super) fn upgrade(
     dir: &Path,
     files: &Files,
-    check: impl Fn(&Owner) -> Result<(), DiskError>,
+    check_owner: impl Fn(&Owner) -> Result<(), DiskError>,
 ) -> Result<bool, DiskError> {
-    let mut changed: Vec<(PathBuf, Vec<u8>)> = Vec::new();
+    let mut replacements: Vec<(PathBuf, Vec<u8>)> = Vec::new();
     let mut snapshot = None;
     if let Some(number) = files.snapshots.iter().copied().max() {
         let path = dir.join(snapshot_name(number));
-        let text = fs::read(&path).or_cannot("read the snapshot", &path)?;
-        let damaged = |what: &str| DiskError::damaged_snapshot(&path, what);
-        let today = todays_snapshot(&text).map_err(damaged)?;
-        let read = snapshot::read(&mut today.as_deref().unwrap_or(&text));
-        snapshot = Some((number, read.map_err(|wrong| damaged(&wrong.to_string()))?.0));
-        changed.extend(today.map(|text| (path, text)));
+        let text = fs::read(&path).context("read the snapshot", &path)?;
+        let to_error = |what: &str| DiskError::corrupt_snapshot(&path, what);
+        let converted = upgrade_snapshot(&text).map_err(to_error)?;
+        let parsed = snapshot::read(&mut converted.as_deref().unwrap_or(&text));
+        snapshot = Some((number, parsed.map_err(|error| to_error(&error.to_string()))?.0));
+        replacements.extend(converted.map(|text| (path, text)));
     }
-    let mut recovery = Recovery::new(snapshot, files.wals.clone()).map_err(|wrong| corrupt(dir, &wrong))?;
+    let mut recovery = Recovery::new(snapshot, files.wals.clone()).map_err(|error| corrupt(dir, &error))?;
     for number in recovery.files().filter(|number| files.wals.contains(number)) {
         let path = dir.join(wal_name(number));
         let bytes = directory::read_log(&path)?;
-        let bytes = log_text::without_nuls_at_end(&bytes);
-        log_text::owner(bytes).map_or(Ok(()), |owner| check(&owner))?;
-        let today = todays_log(bytes, recovery.found.log.persistent.identity.clone());
-        recovery.read(number, today.as_deref().unwrap_or(bytes)).map_err(|wrong| corrupt(dir, &wrong))?;
-        changed.extend(today.map(|log| (path, log)));
+        let bytes = log_text::trim_trailing_nuls(&bytes);
+        log_text::owner(bytes).map_or(Ok(()), |owner| check_owner(&owner))?;
+        let converted = upgrade_log(bytes, recovery.recovered.log.persistent.identity.clone());
+        recovery.read(number, converted.as_deref().unwrap_or(bytes)).map_err(|error| corrupt(dir, &error))?;
+        replacements.extend(converted.map(|log| (path, log)));
     }
-    for (path, bytes) in &changed {
+    for (path, bytes) in &replacements {
         directory::replace(path, bytes)?;
     }
-    Ok(!changed.is_empty())
+    Ok(!replacements.is_empty())
 }
 
 /// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. `identity`
 /// holds the disks registered by earlier files. Corrupt lines are copied unchanged, for recovery to detect.
-fn todays_log(bytes: &[u8], mut met: Identity) -> Option<Vec<u8>> {
+fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
     let mut log = Vec::new();
-    let (mut copied, mut at) = (0, 0);
+    let (mut copied, mut offset) = (0, 0);
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        if let Some((place, node, disk)) = line.strip_suffix(b"\n").and_then(read_old) {
-            met.disks.insert(node, disk);
+        if let Some((position, node, disk)) = line.strip_suffix(b"\n").and_then(read_v1_line) {
+            identity.disks.insert(node, disk);
             let mut text = String::new();
-            log_text::push_line(&mut text, place, |out| record::push_record(out, &Record::Identity(met.clone())));
-            log.extend_from_slice(&bytes[copied..at]);
+            log_text::push_line(&mut text, position, |out| {
+                record::push_record(out, &Record::Identity(identity.clone()))
+            });
+            log.extend_from_slice(&bytes[copied..offset]);
             log.extend_from_slice(text.as_bytes());
-            copied = at + line.len();
+            copied = offset + line.len();
         }
-        at += line.len();
+        offset += line.len();
     }
     (copied > 0).then(|| [&log, &bytes[copied..]].concat())
 }
 
 /// Parses a `peer` line of format 1. Returns `None` for any other line, or if the checksum is wrong.
-fn read_old(line: &[u8]) -> Option<(RecordPlace, NodeId, Disk)> {
+fn read_v1_line(line: &[u8]) -> Option<(RecordPosition, NodeId, Disk)> {
     // Check the prefix first, to avoid computing the checksum of every entry.
-    if !line.splitn(3, |byte| *byte == b' ').nth(2)?.starts_with(OLD_RECORD.as_bytes()) {
+    if !line.splitn(3, |byte| *byte == b' ').nth(2)?.starts_with(V1_RECORD_PREFIX.as_bytes()) {
         return None;
     }
-    let (place, text) = log_text::check_line(line).ok()?;
-    let (node, disk) = read_peer(text.strip_prefix(OLD_RECORD)?).ok()?;
-    Some((place, node, disk))
+    let (position, text) = log_text::check_line(line).ok()?;
+    let (node, disk) = read_peer(text.strip_prefix(V1_RECORD_PREFIX)?).ok()?;
+    Some((position, node, disk))
 }
 
 /// Parses the fields of a `peer` record, such as `node_3 disk=9f3a01c2d4e5f607 since=12@4`.
@@ -140,36 +142,38 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
 }
 
 /// Converts a snapshot to the current format. Returns `None` if it does not have format 1.
-fn todays_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
+fn upgrade_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
     match str::from_utf8(text) {
-        Ok(text) if text.starts_with(OLD_SNAPSHOT) => translate(text).map(Some).ok_or("checksum mismatch"),
+        Ok(text) if text.starts_with(V1_SNAPSHOT_PREFIX) => {
+            convert_v1_snapshot(text).map(Some).ok_or("checksum mismatch")
+        }
         // The snapshot parser validates everything else.
         _ => Ok(None),
     }
 }
 
 /// Rewrites a snapshot of format 1 in format 2. Returns `None` if its header or its checksum line is invalid.
-fn translate(text: &str) -> Option<Vec<u8>> {
-    let (before, _) = text.strip_suffix('\n')?.rsplit_once('\n')?;
-    let (before, end) = text.split_at(before.len() + 1);
-    let last_line = |before: &str| {
-        let lines = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
-        format!("end lines={lines} crc={:08x}\n", crc32(0, before.as_bytes()))
+fn convert_v1_snapshot(text: &str) -> Option<Vec<u8>> {
+    let (body, _) = text.strip_suffix('\n')?.rsplit_once('\n')?;
+    let (body, end) = text.split_at(body.len() + 1);
+    let last_line = |body: &str| {
+        let lines = body.bytes().filter(|byte| *byte == b'\n').count() + 1;
+        format!("end lines={lines} crc={:08x}\n", crc32(0, body.as_bytes()))
     };
-    if end != last_line(before) {
+    if end != last_line(body) {
         return None;
     }
-    let (header, mut rest) = before.strip_prefix(OLD_SNAPSHOT)?.split_once('\n')?;
+    let (header, mut rest) = body.strip_prefix(V1_SNAPSHOT_PREFIX)?.split_once('\n')?;
     let (head, counts) = header.split_once(" readmitted=")?;
-    let mut today = format!("snapshot 2 {head} clusters=0 disks={counts}\n");
+    let mut converted = format!("snapshot 2 {head} clusters=0 disks={counts}\n");
     while let Some((disk, after)) = rest.strip_prefix("readmitted ").and_then(|line| line.split_once('\n')) {
-        today.extend(["disk ", disk, "\n"]);
+        converted.extend(["disk ", disk, "\n"]);
         rest = after;
     }
-    today.push_str(rest);
-    let end = last_line(&today);
-    today.push_str(&end);
-    Some(today.into_bytes())
+    converted.push_str(rest);
+    let end = last_line(&converted);
+    converted.push_str(&end);
+    Some(converted.into_bytes())
 }
 
 #[cfg(test)]

@@ -53,13 +53,13 @@ pub fn wal_name(number: u64) -> String {
 
 /// The position of a record: number `pos` of the `count` records of its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RecordPlace {
+pub(super) struct RecordPosition {
     batch: u64,
     pos: u64,
     count: u64,
 }
 
-impl fmt::Display for RecordPlace {
+impl fmt::Display for RecordPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}/{}", self.batch, self.pos, self.count)
     }
@@ -118,7 +118,7 @@ impl fmt::Display for Corruption {
 
 /// Appends the header line to `out`.
 pub fn encode_header(owner: &Owner, out: &mut String) {
-    push_line(out, RecordPlace { batch: FIRST_BATCH, pos: 1, count: 1 }, |out| push_owner(out, owner));
+    push_line(out, RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 }, |out| push_owner(out, owner));
 }
 
 /// Appends `records` to `out` as batch number `batch`.
@@ -126,33 +126,33 @@ pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
     assert!(FIRST_BATCH < batch && batch <= MAX_NUMBER, "batch {batch}");
     let count = records.len() as u64;
     for (record, pos) in records.iter().zip(1..) {
-        push_line(out, RecordPlace { batch, pos, count }, |out| push_record(out, record));
+        push_line(out, RecordPosition { batch, pos, count }, |out| push_record(out, record));
     }
 }
 
 /// Appends one line to `out`. The checksum covers the rest of the line, so it is filled in last.
-pub(super) fn push_line(out: &mut String, place: RecordPlace, push_body: impl FnOnce(&mut String)) {
+pub(super) fn push_line(out: &mut String, position: RecordPosition, push_body: impl FnOnce(&mut String)) {
     let start = out.len();
     // This runs for every entry on every node, so it avoids the overhead of `fmt`.
-    for (before, number) in [("00000000 ", place.batch), (".", place.pos), ("/", place.count)] {
-        out.push_str(before);
+    for (prefix, number) in [("00000000 ", position.batch), (".", position.pos), ("/", position.count)] {
+        out.push_str(prefix);
         push_number(out, number);
     }
     out.push(' ');
     push_body(out);
-    let summed = &out.as_bytes()[start + "00000000 ".len()..];
-    assert!(find(summed, b'\n').is_none(), "a record is one line");
-    let mut sum = String::with_capacity("00000000".len());
-    push_hex(&mut sum, u64::from(crc32(0, summed)), 8);
-    out.replace_range(start..start + sum.len(), &sum);
+    let payload = &out.as_bytes()[start + "00000000 ".len()..];
+    assert!(find(payload, b'\n').is_none(), "a record is one line");
+    let mut checksum = String::with_capacity("00000000".len());
+    push_hex(&mut checksum, u64::from(crc32(0, payload)), 8);
+    out.replace_range(start..start + checksum.len(), &checksum);
     out.push('\n');
 }
 
 /// Strips the trailing NULs of a file that was extended in advance. This is safe because no record ends with a NUL.
 /// NULs that are followed by text are kept, and make their line invalid.
-pub(super) fn without_nuls_at_end(mut bytes: &[u8]) -> &[u8] {
-    while let Some(before) = bytes.strip_suffix(&[0; 4096]) {
-        bytes = before;
+pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
+    while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
+        bytes = rest;
     }
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     &bytes[..end]
@@ -166,195 +166,202 @@ pub(super) fn scan_file(
     file: u64,
     bytes: &[u8],
     snapshot: Option<SnapshotMeta>,
-    before: Persistent,
-    known: Option<LogEnd>,
+    prior_state: Persistent,
+    previous_base: Option<LogEnd>,
 ) -> Result<Scanned, Corruption> {
-    let done = Scanned { persistent: before, ..Scanned::default() };
-    let mut scan = Scan { file, snapshot, known, bytes, offset: 0, line: 1, batch: None, done };
+    let scanned = Scanned { persistent: prior_state, ..Scanned::default() };
+    let mut scan = Scanner { file, snapshot, previous_base, bytes, offset: 0, line: 1, batch: None, scanned };
     while scan.offset < bytes.len() {
-        if let Err(fault) = scan.step() {
-            return scan.judge(fault);
+        if let Err(error) = scan.scan_line() {
+            return scan.classify_error(error);
         }
     }
-    if let Some(open) = &scan.batch {
-        let what = format!("the log ends after record {} of {}", open.records.len(), open.count);
-        return scan.judge(LineFault::Bad(what));
+    if let Some(partial) = &scan.batch {
+        let what = format!("the log ends after record {} of {}", partial.records.len(), partial.count);
+        return scan.classify_error(LineError::Damaged(what));
     }
-    Ok(scan.done)
+    Ok(scan.scanned)
 }
 
 /// The reason why a line is invalid.
-enum LineFault {
+enum LineError {
     /// The line is incomplete or fails its checksum, possibly because of a torn write.
-    Bad(String),
+    Damaged(String),
     /// The checksum is valid, but the record cannot appear at this position.
-    Impossible(String),
+    Misplaced(String),
     /// The checksum is valid, but the record is unknown, so another version of the program wrote it.
-    Foreign(String),
+    UnknownRecord(String),
 }
 
 /// A batch of which only some records have been read.
-struct OpenBatch {
+struct PartialBatch {
     count: u64,
     records: Vec<Record>,
 }
 
 /// The parser state for one log file.
-struct Scan<'a> {
+struct Scanner<'a> {
     file: u64,
     /// The snapshot that replaces the earlier files, if any.
     snapshot: Option<SnapshotMeta>,
     /// The base of the previous file, from which the checksum computation can resume.
-    known: Option<LogEnd>,
+    previous_base: Option<LogEnd>,
     bytes: &'a [u8],
     /// The byte offset and the number of the current line.
     offset: usize,
     line: usize,
-    batch: Option<OpenBatch>,
-    done: Scanned,
+    batch: Option<PartialBatch>,
+    scanned: Scanned,
 }
 
-impl Scan<'_> {
+impl Scanner<'_> {
     /// Parses the current line and advances to the next one.
-    fn step(&mut self) -> Result<(), LineFault> {
+    fn scan_line(&mut self) -> Result<(), LineError> {
         let rest = &self.bytes[self.offset..];
         let Some(length) = find(rest, b'\n') else {
-            return Err(LineFault::Bad("missing newline".to_owned()));
+            return Err(LineError::Damaged("missing newline".to_owned()));
         };
-        let (place, text) = check_line(&rest[..length]).map_err(|what| LineFault::Bad(what.to_owned()))?;
-        self.check_place(place)?;
+        let (position, text) = check_line(&rest[..length]).map_err(|what| LineError::Damaged(what.to_owned()))?;
+        self.check_position(position)?;
         let line = read_line(text)
-            .map_err(|why| LineFault::Foreign(format!("unknown record with a valid checksum: {why}")))?;
+            .map_err(|reason| LineError::UnknownRecord(format!("unknown record with a valid checksum: {reason}")))?;
         let end = self.offset + length + 1;
-        self.take(place, line, end)?;
+        self.add_record(position, line, end)?;
         self.offset = end;
         self.line += 1;
         Ok(())
     }
 
-    fn check_place(&self, place: RecordPlace) -> Result<(), LineFault> {
-        let batch = self.done.last_batch + 1;
+    fn check_position(&self, position: RecordPosition) -> Result<(), LineError> {
+        let batch = self.scanned.last_batch + 1;
         let (pos, count) = match &self.batch {
-            Some(open) => (open.records.len() as u64 + 1, open.count),
-            None => (1, place.count.max(1)),
+            Some(partial) => (partial.records.len() as u64 + 1, partial.count),
+            None => (1, position.count.max(1)),
         };
-        if place == (RecordPlace { batch, pos, count }) {
+        if position == (RecordPosition { batch, pos, count }) {
             return Ok(());
         }
         // A torn write can damage or drop the last lines, but only manual editing moves intact ones.
         let what =
-            format!("expected record {pos} of batch {batch}, found {place}: a line is missing, duplicated or moved");
-        Err(LineFault::Impossible(what))
+            format!("expected record {pos} of batch {batch}, found {position}: a line is missing, duplicated or moved");
+        Err(LineError::Misplaced(what))
     }
 
     /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
-    fn take(&mut self, place: RecordPlace, line: WalLine, end: usize) -> Result<(), LineFault> {
-        let impossible = |why: String| LineFault::Impossible(format!("record conflicts with earlier records: {why}"));
+    fn add_record(&mut self, position: RecordPosition, line: WalLine, end: usize) -> Result<(), LineError> {
+        let conflict =
+            |reason: String| LineError::Misplaced(format!("record conflicts with earlier records: {reason}"));
         let record = match line {
             WalLine::Owner(owner) => {
-                if place != (RecordPlace { batch: FIRST_BATCH, pos: 1, count: 1 }) {
-                    return Err(impossible("only the first record may name the node".to_owned()));
+                if position != (RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 }) {
+                    return Err(conflict("only the first record may name the node".to_owned()));
                 }
-                self.done.owner = Some(owner);
-                self.finish(place.batch, end);
+                self.scanned.owner = Some(owner);
+                self.finish_batch(position.batch, end);
                 return Ok(());
             }
             WalLine::Record(record) => record,
         };
-        if place.batch == FIRST_BATCH {
-            return Err(impossible("the first record must name the node".to_owned()));
+        if position.batch == FIRST_BATCH {
+            return Err(conflict("the first record must name the node".to_owned()));
         }
-        let opens = self.file > FIRST_FILE && (place.batch, place.pos) == (OPENING_BATCH, 1);
+        let starts_opening = self.file > FIRST_FILE && (position.batch, position.pos) == (OPENING_BATCH, 1);
         match &record {
-            Record::Base { id, sum } if opens => self.done.base = Some(LogEnd { last: *id, sum: *sum }),
+            Record::Base { id, sum } if starts_opening => self.scanned.base = Some(LogEnd { last: *id, sum: *sum }),
             Record::Base { .. } => {
-                return Err(impossible("a base record is only allowed at the start of a file".to_owned()));
+                return Err(conflict("a base record is only allowed at the start of a file".to_owned()));
             }
-            _ if opens => {
-                return Err(impossible("every file after the first must start with a base record".to_owned()));
+            _ if starts_opening => {
+                return Err(conflict("every file after the first must start with a base record".to_owned()));
             }
             // Forget the base if it is truncated. It was committed, so this happens only if nodes were restored from
             // old backups.
-            Record::Truncate { from } => _ = self.done.base.take_if(|base| *from <= base.last.index),
+            Record::Truncate { from } => _ = self.scanned.base.take_if(|base| *from <= base.last.index),
             _ => {}
         }
-        let open = self.batch.get_or_insert_with(|| OpenBatch { count: place.count, records: Vec::new() });
-        open.records.push(record);
-        if place.pos < place.count {
+        let partial = self.batch.get_or_insert_with(|| PartialBatch { count: position.count, records: Vec::new() });
+        partial.records.push(record);
+        if position.pos < position.count {
             return Ok(());
         }
-        let records = self.batch.take().map(|open| open.records).unwrap_or_default();
-        if let Some(base) = self.done.base
-            && place.batch == OPENING_BATCH
+        let records = self.batch.take().map(|partial| partial.records).unwrap_or_default();
+        if let Some(base) = self.scanned.base
+            && position.batch == OPENING_BATCH
         {
-            self.done.unfounded = !self.is_founded(base).map_err(impossible)?;
+            self.scanned.unfounded = !self.has_base(base).map_err(conflict)?;
         }
-        if !self.done.unfounded {
-            records.into_iter().try_for_each(|record| self.done.persistent.apply(record)).map_err(impossible)?;
+        if !self.scanned.unfounded {
+            records.into_iter().try_for_each(|record| self.scanned.persistent.apply(record)).map_err(conflict)?;
         } else if end < self.bytes.len() {
-            return Err(impossible("the file has entries, but the snapshot of its base record is missing".to_owned()));
+            return Err(conflict("the file has entries, but the snapshot of its base record is missing".to_owned()));
         }
-        self.finish(place.batch, end);
+        self.finish_batch(position.batch, end);
         Ok(())
     }
 
     /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
-    fn is_founded(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
-        let before = &self.done.persistent;
-        let (name, found) = match self.snapshot {
+    fn has_base(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
+        let prior_state = &self.scanned.persistent;
+        let (name, actual) = match self.snapshot {
             Some(meta) if meta.last == id => ("the snapshot", meta.sum),
             Some(meta) => return Err(format!("the file starts after {id}, but the snapshot ends at {}", meta.last)),
-            None if before.has(id) => ("the previous log file", sum_through(before, self.known, id)),
+            None if prior_state.has(id) => {
+                ("the previous log file", checksum_up_to(prior_state, self.previous_base, id))
+            }
             None => return Ok(false),
         };
-        if found != sum {
-            return Err(format!("{name} has checksum {found:08x} through {id}, but this file has {sum:08x}"));
+        if actual != sum {
+            return Err(format!("{name} has checksum {actual:08x} through {id}, but this file has {sum:08x}"));
         }
         Ok(true)
     }
 
     /// Marks the file as valid up to byte `end`, where `batch` ends.
-    fn finish(&mut self, batch: u64, end: usize) {
-        self.done.last_batch = batch;
-        self.done.last_batch_at = self.done.valid_len;
+    fn finish_batch(&mut self, batch: u64, end: usize) {
+        self.scanned.last_batch = batch;
+        self.scanned.last_batch_at = self.scanned.valid_len;
         if self.file > FIRST_FILE && batch == OPENING_BATCH {
-            (self.done.last_batch_at, self.done.opening) = (0, end);
+            (self.scanned.last_batch_at, self.scanned.opening) = (0, end);
         }
-        self.done.valid_len = end;
+        self.scanned.valid_len = end;
     }
 
     /// Classifies an invalid line. Returns `Ok` for a torn write, and `Err` for corruption.
-    fn judge(self, fault: LineFault) -> Result<Scanned, Corruption> {
-        let is_foreign = matches!(fault, LineFault::Foreign(_));
-        let here = |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
-        let what = match fault {
-            LineFault::Impossible(what) | LineFault::Foreign(what) => return Err(here(what)),
-            LineFault::Bad(what) => what,
+    fn classify_error(self, error: LineError) -> Result<Scanned, Corruption> {
+        let is_foreign = matches!(error, LineError::UnknownRecord(_));
+        let corruption_here =
+            |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
+        let what = match error {
+            LineError::Misplaced(what) | LineError::UnknownRecord(what) => return Err(corruption_here(what)),
+            LineError::Damaged(what) => what,
         };
         // In every file but the first, the header and the opening batch share one write.
         let first_write = if self.file > FIRST_FILE { OPENING_BATCH } else { FIRST_BATCH };
-        let unfinished = (self.done.last_batch + 1).max(first_write);
-        if let Some((at, place)) = find_later(&self.bytes[self.offset..], unfinished + 1) {
-            let at = self.offset + at;
-            return Err(here(format!(
-                "{what}; this is not an interrupted write, because record {place} of a later batch follows at byte \
-                 {at}"
+        let torn_batch = (self.scanned.last_batch + 1).max(first_write);
+        if let Some((offset, position)) = find_later_record(&self.bytes[self.offset..], torn_batch + 1) {
+            let offset = self.offset + offset;
+            return Err(corruption_here(format!(
+                "{what}; this is not an interrupted write, because record {position} of a later batch follows at byte \
+                 {offset}"
             )));
         }
-        if unfinished == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
-            return Err(here(format!("{what}; the file is too long for an interrupted write of its first record")));
+        if torn_batch == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
+            return Err(corruption_here(format!(
+                "{what}; the file is too long for an interrupted write of its first record"
+            )));
         }
-        Ok(Scanned { torn: Some(here(what)), ..self.done })
+        Ok(Scanned { torn: Some(corruption_here(what)), ..self.scanned })
     }
 }
 
 /// Returns the running checksum of `log` up to `id`, which must be one of its entries or its base. Resumes from
 /// `checkpoint` if that lies between the base and `id`.
-pub(super) fn sum_through(log: &Persistent, known: Option<LogEnd>, id: EntryId) -> u32 {
+pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
     let base = LogEnd { last: log.base, sum: log.base_sum };
-    let from = known.filter(|known| (log.base.index..=id.index).contains(&known.last.index)).unwrap_or(base);
-    let [from_at, through] = [from.last, id].map(|id| (id.index - log.base.index) as usize);
-    log.entries[from_at..through].iter().fold(from.sum, chain_entry)
+    let from =
+        checkpoint.filter(|checkpoint| (log.base.index..=id.index).contains(&checkpoint.last.index)).unwrap_or(base);
+    let [start, end] = [from.last, id].map(|id| (id.index - log.base.index) as usize);
+    log.entries[start..end].iter().fold(from.sum, chain_entry)
 }
 
 /// Verifies the checksum of a line (without its newline), and returns the record's text.
@@ -372,36 +379,36 @@ pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
 }
 
 /// Verifies the checksum of a line (without its newline), and splits it into the position and the record's text.
-pub(super) fn check_line(line: &[u8]) -> Result<(RecordPlace, &str), &'static str> {
-    let Some((sum, summed)) = split_sum(line) else { return Err("the line does not start with a checksum") };
-    if crc32(0, summed) != sum {
+pub(super) fn check_line(line: &[u8]) -> Result<(RecordPosition, &str), &'static str> {
+    let Some((sum, payload)) = split_checksum(line) else { return Err("the line does not start with a checksum") };
+    if crc32(0, payload) != sum {
         return Err("the checksum does not match");
     }
     // With a valid checksum, the following checks are only defensive.
-    let Ok(text) = str::from_utf8(summed) else { return Err("the line is not UTF-8") };
-    split_place(text).ok_or("the line has no batch number")
+    let Ok(text) = str::from_utf8(payload) else { return Err("the line is not UTF-8") };
+    split_position(text).ok_or("the line has no batch number")
 }
 
 /// Splits `CRC rest` into the checksum and the rest.
-fn split_sum(line: &[u8]) -> Option<(u32, &[u8])> {
+fn split_checksum(line: &[u8]) -> Option<(u32, &[u8])> {
     let (digits, rest) = line.split_at_checked(8)?;
     let sum = hex(str::from_utf8(digits).ok()?, 8)?;
     Some((u32::try_from(sum).ok()?, rest.strip_prefix(b" ")?))
 }
 
 /// Splits `BATCH.POS/COUNT rest` into the position and the rest.
-fn split_place(text: &str) -> Option<(RecordPlace, &str)> {
+fn split_position(text: &str) -> Option<(RecordPosition, &str)> {
     let (batch, text) = split_number(text, '.')?;
     let (pos, text) = split_number(text, '/')?;
     let (count, text) = split_number(text, ' ')?;
-    Some((RecordPlace { batch, pos, count }, text))
+    Some((RecordPosition { batch, pos, count }, text))
 }
 
 /// Parses a number followed by `delimiter`, and returns it with the rest. Examines a bounded number of bytes.
-fn split_number(text: &str, end: char) -> Option<(u64, &str)> {
+fn split_number(text: &str, delimiter: char) -> Option<(u64, &str)> {
     let digits = text.bytes().take(17).take_while(u8::is_ascii_digit).count();
     let (digits, rest) = text.split_at(digits);
-    Some((number(digits)?, rest.strip_prefix(end)?))
+    Some((number(digits)?, rest.strip_prefix(delimiter)?))
 }
 
 /// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
@@ -412,15 +419,15 @@ fn split_number(text: &str, end: char) -> Option<(u64, &str)> {
 ///
 /// The search takes linear time, because each candidate is parsed only to the end of its strings, and is checksummed
 /// only if the line ends there.
-fn find_later(region: &[u8], least: u64) -> Option<(usize, RecordPlace)> {
+fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosition)> {
     let mut start = 0;
     for segment in region.split_inclusive(|byte| *byte == b'\n') {
         if let Some(line) = segment.strip_suffix(b"\n") {
             // A record can only be in the line's longest suffix of valid UTF-8.
             let text = line.utf8_chunks().last().filter(|chunk| chunk.invalid().is_empty());
             let text = text.map_or("", |chunk| chunk.valid());
-            if let Some((at, place)) = find_in_line(text, least) {
-                return Some((start + line.len() - text.len() + at, place));
+            if let Some((offset, position)) = find_in_line(text, min_batch) {
+                return Some((start + line.len() - text.len() + offset, position));
             }
         }
         start += segment.len();
@@ -428,13 +435,13 @@ fn find_later(region: &[u8], least: u64) -> Option<(usize, RecordPlace)> {
     None
 }
 
-fn find_in_line(text: &str, least: u64) -> Option<(usize, RecordPlace)> {
-    for space in text.bytes().enumerate().filter(|(_, byte)| *byte == b' ').map(|(at, _)| at) {
-        let Some(at) = space.checked_sub(8) else { continue };
-        let Some((sum, summed)) = split_sum(&text.as_bytes()[at..]) else { continue };
-        let Some((place, record)) = split_place(&text[space + 1..]) else { continue };
-        if place.batch >= least && read_line(record).is_ok() && crc32(0, summed) == sum {
-            return Some((at, place));
+fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
+    for space in text.bytes().enumerate().filter(|(_, byte)| *byte == b' ').map(|(offset, _)| offset) {
+        let Some(offset) = space.checked_sub(8) else { continue };
+        let Some((sum, payload)) = split_checksum(&text.as_bytes()[offset..]) else { continue };
+        let Some((position, record)) = split_position(&text[space + 1..]) else { continue };
+        if position.batch >= min_batch && read_line(record).is_ok() && crc32(0, payload) == sum {
+            return Some((offset, position));
         }
     }
     None

@@ -5,9 +5,9 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::committed::{self, Note};
+use super::committed::{self, CommitFile};
 use super::directory::{self, Files, snapshot_name};
-use super::error::{DiskError, OrCannot, corrupt};
+use super::error::{DiskError, IoContext, corrupt};
 use super::format;
 use super::log_text::{self, FIRST_BATCH, FIRST_FILE, LogEnd, wal_name};
 use super::record::Owner;
@@ -45,51 +45,51 @@ pub struct Opened {
 pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let lock = directory::lock(dir)?;
     let files = Files::list(dir)?;
-    let unnumbered = dir.join("wal");
-    if files.wals.is_empty() && unnumbered.exists() {
-        return Err(DiskError::new(&unnumbered, "no released version uses this file name", "rename it to wal.1"));
+    let unnumbered_wal = dir.join("wal");
+    if files.wals.is_empty() && unnumbered_wal.exists() {
+        return Err(DiskError::new(&unnumbered_wal, "no released version uses this file name", "rename it to wal.1"));
     }
-    let is_marked = format::is_marked(dir)?;
+    let has_format_file = format::is_current(dir)?;
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
-    let mut is_old = !is_marked && upgrade()?;
-    let contents = Contents::read(dir, &files).or_else(|wrong| {
+    let mut upgraded = !has_format_file && upgrade()?;
+    let contents = Contents::read(dir, &files).or_else(|error| {
         // A version that writes format 1 ignores the `format` file, and may have used the directory after that file was
         // created.
-        is_old = upgrade()?;
-        if is_old { Contents::read(dir, &files) } else { Err(wrong) }
+        upgraded = upgrade()?;
+        if upgraded { Contents::read(dir, &files) } else { Err(error) }
     })?;
-    let Contents { store, snapshot, found, mut lengths } = contents;
+    let Contents { store, snapshot, recovered: found, mut lengths } = contents;
     if let Some(owner) = &found.log.owner {
         check_owner(dir, owner, node, size)?;
     }
 
     // The directory is valid and belongs to this node, so it may now be modified.
     let mut notes = Vec::new();
-    if !is_marked {
-        format::mark(dir)?;
+    if !has_format_file {
+        format::write_version(dir)?;
     }
-    if is_old {
+    if upgraded {
         notes.push(format!("{}: an earlier version wrote it; it has today's format now", dir.display()));
     }
     notes.extend(found.torn.iter().map(|torn| dir.join(torn).display().to_string()));
     let path = dir.join(wal_name(found.active));
     let mut file = directory::open_log(&path, true)?;
     let (owner, len) = match found.log.owner {
-        Some(owner) => (owner, mend(&mut file, &path, &found)?),
+        Some(owner) => (owner, repair_tail(&mut file, &path, &found)?),
         None => {
             notes.extend(committed::discard(dir)?);
             let owner = Owner { node, size, disk: DiskId(Random::from_os().next_u64()) };
-            make(&mut file, dir, &path, owner, found.torn.is_some())?
+            init_log(&mut file, dir, &path, owner, found.torn.is_some())?
         }
     };
     directory::sync(dir)?;
     notes.extend(remove_garbage(dir, &files, &found)?);
 
     lengths.retain(|(number, _)| *number < found.active);
-    let (last_batch, opening) = (found.log.last_batch.max(FIRST_BATCH), found.log.opening as u64);
-    let active = ActiveFile { file, path, number: found.active, last_batch, len, opening };
-    let (note, committed) = Note::open(dir);
-    let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, note);
+    let (last_batch, opening_len) = (found.log.last_batch.max(FIRST_BATCH), found.log.opening as u64);
+    let active = ActiveFile { file, path, number: found.active, last_batch, len, opening_len };
+    let (commit_file, committed) = CommitFile::open(dir);
+    let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, commit_file);
     let new_disk = found.log.owner.is_none();
     Ok(Opened { wal, persistent: found.log.persistent, store, snapshot, disk: owner.disk, committed, new_disk, notes })
 }
@@ -98,7 +98,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
 struct Contents {
     store: Store,
     snapshot: Option<Arc<SnapshotFile>>,
-    found: Recovered,
+    recovered: Recovered,
     /// The file number and the length in bytes of each log file.
     lengths: Vec<(u64, u64)>,
 }
@@ -110,23 +110,23 @@ impl Contents {
         let (mut store, mut snapshot) = (Store::new(), None);
         if let Some(number) = files.snapshots.iter().copied().max() {
             let path = dir.join(snapshot_name(number));
-            let file = File::open(&path).or_cannot("open the snapshot", &path)?;
+            let file = File::open(&path).context("open the snapshot", &path)?;
             let meta;
             (meta, store) = snapshots::load(&path, &file)?;
             snapshot = Some(Arc::new(SnapshotFile::new(number, meta, file)));
         }
-        let before = snapshot.as_ref().map(|file| (file.number, file.meta()));
-        let mut recovery = Recovery::new(before, files.wals.clone()).map_err(|wrong| corrupt(dir, &wrong))?;
+        let snapshot_info = snapshot.as_ref().map(|file| (file.number, file.meta()));
+        let mut recovery = Recovery::new(snapshot_info, files.wals.clone()).map_err(|error| corrupt(dir, &error))?;
         let mut lengths = Vec::new();
         for number in recovery.files() {
             let mut bytes = Vec::new();
             if files.wals.contains(&number) {
                 bytes = directory::read_log(&dir.join(wal_name(number)))?;
             }
-            recovery.read(number, &bytes).map_err(|wrong| corrupt(dir, &wrong))?;
-            lengths.push((number, log_text::without_nuls_at_end(&bytes).len() as u64));
+            recovery.read(number, &bytes).map_err(|error| corrupt(dir, &error))?;
+            lengths.push((number, log_text::trim_trailing_nuls(&bytes).len() as u64));
         }
-        Ok(Contents { store, snapshot, found: recovery.found, lengths })
+        Ok(Contents { store, snapshot, recovered: recovery.recovered, lengths })
     }
 }
 
@@ -135,45 +135,47 @@ impl Contents {
 /// If the previous process was killed before the sync, or its sync failed, the batch may exist only in the page cache.
 /// Its pages may even be marked clean, so a sync alone is not enough. Earlier batches are safe, because each batch is
 /// synced before the next one is written.
-fn mend(file: &mut File, path: &Path, found: &Recovered) -> Result<u64, DiskError> {
-    let (at, len) = (found.log.last_batch_at as u64, found.log.valid_len as u64);
-    let mut last = vec![0; (len - at) as usize];
-    file.seek(SeekFrom::Start(at)).and_then(|_| file.read_exact(&mut last)).or_cannot("read the last batch", path)?;
-    if found.torn.is_some() {
-        cut(file, path, len)?;
+fn repair_tail(file: &mut File, path: &Path, recovered: &Recovered) -> Result<u64, DiskError> {
+    let (offset, len) = (recovered.log.last_batch_at as u64, recovered.log.valid_len as u64);
+    let mut last_batch = vec![0; (len - offset) as usize];
+    file.seek(SeekFrom::Start(offset))
+        .and_then(|_| file.read_exact(&mut last_batch))
+        .context("read the last batch", path)?;
+    if recovered.torn.is_some() {
+        truncate(file, path, len)?;
     }
-    write_and_sync(file, path, at, &last)?;
+    write_and_sync(file, path, offset, &last_batch)?;
     Ok(len)
 }
 
 /// Writes the header of a new disk's first log file. Returns the owner and the length of the file.
-fn make(file: &mut File, dir: &Path, path: &Path, owner: Owner, torn: bool) -> Result<(Owner, u64), DiskError> {
+fn init_log(file: &mut File, dir: &Path, path: &Path, owner: Owner, is_torn: bool) -> Result<(Owner, u64), DiskError> {
     let mut header = String::new();
     log_text::encode_header(&owner, &mut header);
     directory::sync_parents(dir)?;
-    if torn {
-        cut(file, path, 0)?;
+    if is_torn {
+        truncate(file, path, 0)?;
     }
     write_and_sync(file, path, 0, header.as_bytes())?;
     Ok((owner, header.len() as u64))
 }
 
-fn cut(file: &File, path: &Path, len: u64) -> Result<(), DiskError> {
-    file.set_len(len).or_cannot("truncate the incomplete write", path)
+fn truncate(file: &File, path: &Path, len: u64) -> Result<(), DiskError> {
+    file.set_len(len).context("truncate the incomplete write", path)
 }
 
-fn write_and_sync(file: &mut File, path: &Path, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
-    let written = file.seek(SeekFrom::Start(at)).and_then(|_| file.write_all(bytes));
-    written.or_cannot(&format!("write the log at byte {at}"), path)?;
-    file.sync_all().or_cannot("sync the log", path)
+fn write_and_sync(file: &mut File, path: &Path, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+    let result = file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes));
+    result.context(&format!("write the log at byte {offset}"), path)?;
+    file.sync_all().context("sync the log", path)
 }
 
 /// Removes obsolete and incomplete files, and syncs the directory so that a discarded log file cannot reappear after
 /// later writes. Returns log lines about the removed files, except for an incomplete log file, which `recovered.torn`
 /// reports.
-fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<String>, DiskError> {
-    let newest = found.snapshot.unwrap_or(FIRST_FILE);
-    let (replaced, incomplete): (Vec<u64>, Vec<u64>) = found.discard.iter().partition(|number| **number < newest);
+fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Vec<String>, DiskError> {
+    let newest = recovered.snapshot.unwrap_or(FIRST_FILE);
+    let (replaced, incomplete): (Vec<u64>, Vec<u64>) = recovered.discard.iter().partition(|number| **number < newest);
     let snapshots = files.snapshots.iter().copied().filter(|number| *number < newest).map(snapshot_name);
     let mut replaced: Vec<String> = snapshots.chain(replaced.into_iter().map(wal_name)).collect();
     replaced.sort();
@@ -199,21 +201,21 @@ fn remove_garbage(dir: &Path, files: &Files, found: &Recovered) -> Result<Vec<St
     Ok(unfinished.chain(replaced).collect())
 }
 
-fn check_owner(dir: &Path, found: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {
-    if found.node != node {
-        let what =
-            format!("the data directory belongs to {} of {}, but this is {node} of {size}", found.node, found.size);
-        let help = format!("start this node with --id {}, or choose another directory with --data-dir", found.node.0);
-        return Err(DiskError::new(dir, what, help));
+fn check_owner(dir: &Path, owner: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {
+    if owner.node != node {
+        let message =
+            format!("the data directory belongs to {} of {}, but this is {node} of {size}", owner.node, owner.size);
+        let help = format!("start this node with --id {}, or choose another directory with --data-dir", owner.node.0);
+        return Err(DiskError::new(dir, message, help));
     }
-    if found.size != size {
-        let what = format!("the directory was created for {node} of {}, but this is {node} of {size}", found.size);
+    if owner.size != size {
+        let message = format!("the directory was created for {node} of {}, but this is {node} of {size}", owner.size);
         let help = format!(
             "a cluster cannot change its size. Use --cluster-size {0} (CLUSTER_SIZE={0}), or delete the data of all \
              nodes: docker compose --profile five down -v",
-            found.size
+            owner.size
         );
-        return Err(DiskError::new(dir, what, help));
+        return Err(DiskError::new(dir, message, help));
     }
     Ok(())
 }

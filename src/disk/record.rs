@@ -63,24 +63,24 @@ fn is_readable(record: &Record) -> bool {
         Record::Truncate { from } => number(*from),
         Record::Identity(identity) => {
             let disk = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
-            identity.disks.iter().all(|(of, held)| node(of) && disk(held))
+            identity.disks.iter().all(|(of, registered)| node(of) && disk(registered))
         }
         Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
         Record::Entry(entry) => {
             let session = |session: &Option<Session>| {
                 session.is_none_or(|session| number(session.seq) && session.client.born <= MAX_NUMBER)
             };
-            let command = match &entry.command {
+            let is_valid_command = match &entry.command {
                 Command::Noop => true,
                 Command::Names(names) => names.disks.keys().all(node),
                 Command::Readmit { node: peer, .. } => node(peer),
                 Command::Append { session: of, text } => text.len() <= MAX_TEXT_BYTES && session(of),
                 Command::Write { session: of, write } => {
-                    let key = (1..=MAX_KEY_BYTES).contains(&write.key.len());
-                    key && write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES && session(of)
+                    let is_valid_key = (1..=MAX_KEY_BYTES).contains(&write.key.len());
+                    is_valid_key && write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES && session(of)
                 }
             };
-            command && number(entry.id.index) && number(entry.id.term)
+            is_valid_command && number(entry.id.index) && number(entry.id.term)
         }
     }
 }
@@ -138,7 +138,7 @@ impl Field for Identity {
         while !tokens.is_empty() {
             let node = tokens.value("the node")?;
             let disk = Disk { id: tokens.field("disk=")?, since: tokens.field("since=")? };
-            if identity.disks.keys().next_back().is_some_and(|before| *before >= node) {
+            if identity.disks.keys().next_back().is_some_and(|previous| *previous >= node) {
                 return Err(tokens.error(format_args!("{node} is out of order")));
             }
             identity.disks.insert(node, disk);

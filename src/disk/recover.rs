@@ -29,7 +29,7 @@ pub(super) struct Recovery {
     first: u64,
     last: u64,
     /// The state recovered from the files read so far.
-    pub(super) found: Recovered,
+    pub(super) recovered: Recovered,
 }
 
 impl Recovery {
@@ -38,21 +38,25 @@ impl Recovery {
         numbers.sort_unstable();
         let first = snapshot.map_or(FIRST_FILE, |(number, _)| number);
         let (discard, numbers): (Vec<u64>, Vec<u64>) = numbers.into_iter().partition(|number| *number < first);
-        for (number, due) in numbers.iter().zip(first..) {
-            if *number != due {
-                let and = if due == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
-                return Err(wrong(due, format!("the file is missing{and}, but wal.{number} exists")));
+        for (number, expected) in numbers.iter().zip(first..) {
+            if *number != expected {
+                let also_missing =
+                    if expected == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
+                return Err(file_error(
+                    expected,
+                    format!("the file is missing{also_missing}, but wal.{number} exists"),
+                ));
             }
         }
         let last = match (numbers.last(), snapshot) {
             (Some(last), _) => *last,
             (None, None) => FIRST_FILE,
             (None, Some(_)) => {
-                return Err(wrong(first, format!("the file is missing, but snapshot.{first} exists")));
+                return Err(file_error(first, format!("the file is missing, but snapshot.{first} exists")));
             }
         };
-        let found = Recovered { snapshot: snapshot.map(|(number, _)| number), discard, ..Recovered::default() };
-        Ok(Recovery { snapshot, first, last, found })
+        let recovered = Recovered { snapshot: snapshot.map(|(number, _)| number), discard, ..Recovered::default() };
+        Ok(Recovery { snapshot, first, last, recovered })
     }
 
     /// Returns the numbers of the files to pass to [`Recovery::read`], in order.
@@ -62,50 +66,50 @@ impl Recovery {
 
     /// Replays the contents of the next log file.
     pub(super) fn read(&mut self, number: u64, bytes: &[u8]) -> Result<(), Corruption> {
-        let bytes = log_text::without_nuls_at_end(bytes);
+        let bytes = log_text::trim_trailing_nuls(bytes);
         let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
-        let before = std::mem::take(&mut self.found.log.persistent);
-        let mut log = log_text::scan_file(number, bytes, snapshot, before, self.found.log.base)?;
+        let prior_state = std::mem::take(&mut self.recovered.log.persistent);
+        let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
         let Scanned { owner, last_batch, valid_len, unfounded, .. } = log;
         let torn = log.torn.take();
-        let unfinished = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
-        if number < self.last && (unfinished || torn.is_some() || last_batch == 0) {
-            let why = torn.unwrap_or_else(|| wrong(number, "the first records are missing".to_owned()));
-            let what = format!("{}; this is not an interrupted write, because wal.{} exists", why.what, number + 1);
-            return Err(Corruption { what, ..why });
+        let is_incomplete = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
+        if number < self.last && (is_incomplete || torn.is_some() || last_batch == 0) {
+            let cause = torn.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
+            let what = format!("{}; this is not an interrupted write, because wal.{} exists", cause.what, number + 1);
+            return Err(Corruption { what, ..cause });
         }
-        if unfinished && number == self.first {
-            let why = torn.unwrap_or_else(|| wrong(number, "the first records are missing".to_owned()));
-            let what = format!("{}; this is not an interrupted write, because snapshot.{number} exists", why.what);
-            return Err(Corruption { what, ..why });
+        if is_incomplete && number == self.first {
+            let cause = torn.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
+            let what = format!("{}; this is not an interrupted write, because snapshot.{number} exists", cause.what);
+            return Err(Corruption { what, ..cause });
         }
-        if let (Some(ours), Some(found)) = (self.found.log.owner, owner)
-            && ours != found
+        if let (Some(expected), Some(actual)) = (self.recovered.log.owner, owner)
+            && expected != actual
         {
-            let what = format!("the file belongs to {found}, but the previous file belongs to {ours}");
-            return Err(wrong(number, what));
+            let what = format!("the file belongs to {actual}, but the previous file belongs to {expected}");
+            return Err(file_error(number, what));
         }
-        if unfinished {
-            let why = match torn {
+        if is_incomplete {
+            let cause = match torn {
                 Some(torn) => torn.to_string(),
                 None if unfounded => "its snapshot is missing".to_owned(),
                 None => "the first records are missing".to_owned(),
             };
-            self.found.torn = Some(format!("wal.{number}: removed an incomplete file ({why})"));
-            self.found.discard.push(number);
-            self.found.log.persistent = log.persistent;
+            self.recovered.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
+            self.recovered.discard.push(number);
+            self.recovered.log.persistent = log.persistent;
             return Ok(());
         }
-        (self.found.log, self.found.active) = (log, number);
-        self.found.torn = torn.map(|torn| {
-            let (batch, cut) = (last_batch + 1, bytes.len() - valid_len);
-            format!("wal.{number}: batch {batch} is incomplete ({torn}): removed the last {cut} bytes")
+        (self.recovered.log, self.recovered.active) = (log, number);
+        self.recovered.torn = torn.map(|torn| {
+            let (batch, removed) = (last_batch + 1, bytes.len() - valid_len);
+            format!("wal.{number}: batch {batch} is incomplete ({torn}): removed the last {removed} bytes")
         });
         Ok(())
     }
 }
 
 /// Returns an error that concerns a whole file, not a particular line.
-fn wrong(file: u64, what: String) -> Corruption {
+fn file_error(file: u64, what: String) -> Corruption {
     Corruption { file, line: 1, offset: 0, what, is_foreign: false }
 }

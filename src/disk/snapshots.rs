@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use super::directory::{self, snapshot_name};
-use super::error::{DiskError, OrCannot};
+use super::error::{DiskError, IoContext};
 use super::log_text::LogEnd;
 use crate::store::Store;
 use crate::store::snapshot::{self, SnapshotError};
@@ -24,26 +24,26 @@ const SYNC_BYTES: usize = 4 * 1024 * 1024;
 
 /// A file writer that syncs after every `SYNC_BYTES` bytes.
 #[derive(Debug)]
-struct Growing {
+struct SyncingWriter {
     file: File,
     unsynced: usize,
 }
 
-impl Growing {
+impl SyncingWriter {
     /// Creates the file. It cannot exist yet, because temporary names are unique and startup removes leftover files.
-    fn create(path: &Path) -> Result<Growing, DiskError> {
+    fn create(path: &Path) -> Result<SyncingWriter, DiskError> {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path);
-        Ok(Growing { file: file.or_cannot("create the file", path)?, unsynced: 0 })
+        Ok(SyncingWriter { file: file.context("create the file", path)?, unsynced: 0 })
     }
 
     /// Syncs the file and returns it.
     fn finish(self, path: &Path) -> Result<File, DiskError> {
-        self.file.sync_all().or_cannot("sync the snapshot", path)?;
+        self.file.sync_all().context("sync the snapshot", path)?;
         Ok(self.file)
     }
 }
 
-impl Write for Growing {
+impl Write for SyncingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= SYNC_BYTES {
             self.file.sync_data()?;
@@ -82,9 +82,9 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// Fails if the file is unreadable or has changed since it was written.
-    pub fn prove(&self) -> Result<(), String> {
+    pub fn verify(&self) -> Result<(), String> {
         let file = unpoisoned(self.file.lock());
-        match is_as_written(&file, self.meta) {
+        match matches_meta(&file, self.meta) {
             Ok(true) => Ok(()),
             Ok(false) => Err("the content differs from what was written".to_owned()),
             Err(error) => Err(error.to_string()),
@@ -97,25 +97,25 @@ impl SnapshotFile {
     /// # Errors
     /// Fails if the file is unreadable or not UTF-8, if `offset` is inside a character or past the end, or if
     /// `max_bytes` is too small for one character.
-    pub fn chunk(&self, offset: u64, bytes: usize) -> io::Result<String> {
-        let left = self.meta.bytes.checked_sub(offset).ok_or(ErrorKind::InvalidInput)?;
-        let mut piece = vec![0; bytes.min(usize::try_from(left).unwrap_or(usize::MAX))];
+    pub fn chunk(&self, offset: u64, max_bytes: usize) -> io::Result<String> {
+        let remaining = self.meta.bytes.checked_sub(offset).ok_or(ErrorKind::InvalidInput)?;
+        let mut buffer = vec![0; max_bytes.min(usize::try_from(remaining).unwrap_or(usize::MAX))];
         {
             // A poisoned lock is harmless, because every read starts with a seek.
             let mut file = unpoisoned(self.file.lock());
             file.seek(SeekFrom::Start(offset))?;
-            file.read_exact(&mut piece)?;
+            file.read_exact(&mut buffer)?;
         }
-        if let Err(error) = str::from_utf8(&piece) {
-            if error.error_len().is_some() || (error.valid_up_to() == 0 && !piece.is_empty()) {
+        if let Err(error) = str::from_utf8(&buffer) {
+            if error.error_len().is_some() || (error.valid_up_to() == 0 && !buffer.is_empty()) {
                 return Err(io::Error::new(ErrorKind::InvalidData, format!("invalid UTF-8 at byte {offset}")));
             }
-            piece.truncate(error.valid_up_to());
+            buffer.truncate(error.valid_up_to());
         }
-        if piece.is_empty() && left > 0 {
+        if buffer.is_empty() && remaining > 0 {
             return Err(ErrorKind::InvalidInput.into());
         }
-        String::from_utf8(piece).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+        String::from_utf8(buffer).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
     }
 }
 
@@ -126,7 +126,7 @@ struct TempFile(PathBuf);
 impl TempFile {
     /// Renames the file. The new name is not durable until the directory is synced.
     fn rename(self, to: &Path) -> Result<(), DiskError> {
-        fs::rename(&self.0, to).or_cannot(&format!("rename it to {}", to.display()), &self.0)
+        fs::rename(&self.0, to).context(&format!("rename it to {}", to.display()), &self.0)
     }
 }
 
@@ -139,13 +139,13 @@ impl Drop for TempFile {
 
 /// A complete, synced and verified snapshot that still has a temporary name.
 #[derive(Debug)]
-pub(super) struct Whole {
+pub(super) struct TempSnapshot {
     meta: SnapshotMeta,
     file: File,
     temp: TempFile,
 }
 
-impl Whole {
+impl TempSnapshot {
     /// Renames the file to `snapshot.<number>`, and syncs the directory.
     pub(super) fn publish(self, dir: &Path, number: u64) -> Result<SnapshotFile, DiskError> {
         self.temp.rename(&dir.join(snapshot_name(number)))?;
@@ -170,12 +170,12 @@ pub struct Sealed {
 #[derive(Debug)]
 pub struct Made {
     pub(super) number: u64,
-    pub(super) whole: Whole,
+    pub(super) snapshot: TempSnapshot,
 }
 
 impl Made {
     pub fn meta(&self) -> SnapshotMeta {
-        self.whole.meta
+        self.snapshot.meta
     }
 }
 
@@ -189,38 +189,38 @@ impl Sealed {
     pub fn make(self) -> Result<Made, DiskError> {
         let Sealed { dir, number, base, store } = self;
         let path = dir.join(format!("{}.tmp", snapshot_name(number)));
-        let mut file = Growing::create(&path)?;
+        let mut file = SyncingWriter::create(&path)?;
         let temp = TempFile(path.clone());
         let mut out = BufWriter::new(&mut file);
-        let meta = snapshot::write(&store, base.last, base.sum, &mut out).or_cannot("write the snapshot", &path)?;
+        let meta = snapshot::write(&store, base.last, base.sum, &mut out).context("write the snapshot", &path)?;
         drop(out);
         let file = file.finish(&path)?;
-        if !is_as_written(&file, meta).or_cannot("read the snapshot", &path)? {
-            let why = "the content read back differs from what was written";
-            return Err(DiskError::damaged_snapshot(&path, why));
+        if !matches_meta(&file, meta).context("read the snapshot", &path)? {
+            let reason = "the content read back differs from what was written";
+            return Err(DiskError::corrupt_snapshot(&path, reason));
         }
-        Ok(Made { number, whole: Whole { meta, file, temp } })
+        Ok(Made { number, snapshot: TempSnapshot { meta, file, temp } })
     }
 }
 
 /// Returns whether the file has the length and checksum in `meta`. Does not parse the file: tests check that the parser
 /// accepts everything that the writer produces.
-fn is_as_written(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
+fn matches_meta(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
     file.seek(SeekFrom::Start(0))?;
     let (mut bytes, mut crc) = (0, 0);
-    let mut piece = vec![0; READ_BYTES];
+    let mut buffer = vec![0; READ_BYTES];
     loop {
-        match file.read(&mut piece)? {
+        match file.read(&mut buffer)? {
             0 => return Ok((bytes, crc) == (meta.bytes, meta.crc)),
-            read => (bytes, crc) = (bytes + read as u64, crc32(crc, &piece[..read])),
+            read => (bytes, crc) = (bytes + read as u64, crc32(crc, &buffer[..read])),
         }
     }
 }
 
 pub(super) fn load(path: &Path, file: &File) -> Result<(SnapshotMeta, Store), DiskError> {
-    snapshot::read(&mut BufReader::with_capacity(READ_BYTES, file)).map_err(|wrong| match wrong {
+    snapshot::read(&mut BufReader::with_capacity(READ_BYTES, file)).map_err(|error| match error {
         SnapshotError::Io(error) => DiskError::io(path, "read the snapshot", &error),
-        wrong => DiskError::damaged_snapshot(path, &wrong.to_string()),
+        error => DiskError::corrupt_snapshot(path, &error.to_string()),
     })
 }
 
@@ -231,16 +231,16 @@ pub struct Receiver {
     dir: PathBuf,
     /// The number of transfers started. It makes the file names unique, because a complete snapshot may still await
     /// installation when the next transfer starts.
-    begun: u64,
-    receiving: Option<Receiving>,
+    transfer_count: u64,
+    transfer: Option<Transfer>,
 }
 
 /// A snapshot transfer in progress.
 #[derive(Debug)]
-struct Receiving {
+struct Transfer {
     meta: SnapshotMeta,
-    through: u64,
-    file: Growing,
+    received_bytes: u64,
+    file: SyncingWriter,
     temp: TempFile,
 }
 
@@ -260,13 +260,13 @@ pub enum Received {
 /// it removes its file.
 #[derive(Debug)]
 pub struct Stored {
-    pub(super) whole: Whole,
+    pub(super) snapshot: TempSnapshot,
     pub(super) store: Store,
 }
 
 impl Stored {
     pub fn meta(&self) -> SnapshotMeta {
-        self.whole.meta
+        self.snapshot.meta
     }
 
     /// Returns the state machine in the snapshot.
@@ -283,7 +283,7 @@ impl Stored {
 impl Receiver {
     /// Creates a receiver for the data directory `dir`, which must already be open.
     pub fn new(dir: &Path) -> Receiver {
-        Receiver { dir: dir.to_owned(), begun: 0, receiving: None }
+        Receiver { dir: dir.to_owned(), transfer_count: 0, transfer: None }
     }
 
     /// Appends a chunk to the snapshot. After the last chunk, syncs and verifies the file.
@@ -295,67 +295,66 @@ impl Receiver {
             Err(DiskError { path, what, no_room: true, .. }) => {
                 Ok(Received::Broken(format!("{}: {what}; help: free some disk space", path.display())))
             }
-            stored => stored,
+            result => result,
         }
     }
 
     fn write(&mut self, chunk: &StoreChunk) -> Result<Received, DiskError> {
         if chunk.offset == 0 {
             // Dropping the previous transfer removes its file.
-            self.receiving = None;
-            self.receiving = Some(self.begin(chunk.meta)?);
+            self.transfer = None;
+            self.transfer = Some(self.start_transfer(chunk.meta)?);
         }
-        let Some(mut receiving) = self.receiving.take() else {
+        let Some(mut transfer) = self.transfer.take() else {
             return Ok(Received::Broken(format!("received a chunk at byte {}, but no earlier chunk", chunk.offset)));
         };
-        let (meta, through) = (receiving.meta, receiving.through + chunk.data.len() as u64);
-        if meta != chunk.meta || receiving.through != chunk.offset || through > meta.bytes {
-            let what = format!(
+        let (meta, received_bytes) = (transfer.meta, transfer.received_bytes + chunk.data.len() as u64);
+        if meta != chunk.meta || transfer.received_bytes != chunk.offset || received_bytes > meta.bytes {
+            let reason = format!(
                 "bytes {}..{} of the snapshot through {} do not follow the {} stored bytes of the one through {}",
                 chunk.offset,
                 chunk.offset + chunk.data.len() as u64,
                 chunk.meta.last,
-                receiving.through,
+                transfer.received_bytes,
                 meta.last
             );
-            return Ok(Received::Broken(what));
+            return Ok(Received::Broken(reason));
         }
-        let Receiving { file, temp: TempFile(path), .. } = &mut receiving;
-        file.write_all(chunk.data.as_bytes())
-            .or_cannot(&format!("write the snapshot at byte {}", chunk.offset), path)?;
-        receiving.through = through;
-        if through < meta.bytes {
-            self.receiving = Some(receiving);
-            return Ok(Received::Through(through));
+        let Transfer { file, temp: TempFile(path), .. } = &mut transfer;
+        file.write_all(chunk.data.as_bytes()).context(&format!("write the snapshot at byte {}", chunk.offset), path)?;
+        transfer.received_bytes = received_bytes;
+        if received_bytes < meta.bytes {
+            self.transfer = Some(transfer);
+            return Ok(Received::Through(received_bytes));
         }
-        receiving.finish()
+        transfer.finish()
     }
 
-    fn begin(&mut self, meta: SnapshotMeta) -> Result<Receiving, DiskError> {
-        self.begun += 1;
-        let path = self.dir.join(format!("received.{}.tmp", self.begun));
-        let file = Growing::create(&path)?;
-        Ok(Receiving { meta, through: 0, file, temp: TempFile(path) })
+    fn start_transfer(&mut self, meta: SnapshotMeta) -> Result<Transfer, DiskError> {
+        self.transfer_count += 1;
+        let path = self.dir.join(format!("received.{}.tmp", self.transfer_count));
+        let file = SyncingWriter::create(&path)?;
+        Ok(Transfer { meta, received_bytes: 0, file, temp: TempFile(path) })
     }
 }
 
-impl Receiving {
+impl Transfer {
     /// Syncs the complete file, parses it, and compares it with the metadata that the leader sent.
     fn finish(self) -> Result<Received, DiskError> {
-        let Receiving { meta, file, temp, .. } = self;
+        let Transfer { meta, file, temp, .. } = self;
         let path = &temp.0;
         let mut file = file.finish(path)?;
-        file.seek(SeekFrom::Start(0)).or_cannot("read the snapshot", path)?;
-        let (found, store) = match snapshot::read(&mut BufReader::new(&file)) {
-            Ok(read) => read,
+        file.seek(SeekFrom::Start(0)).context("read the snapshot", path)?;
+        let (actual, store) = match snapshot::read(&mut BufReader::new(&file)) {
+            Ok(parsed) => parsed,
             Err(SnapshotError::Io(error)) => return Err(DiskError::io(path, "read the snapshot", &error)),
-            Err(wrong) => return Ok(Received::Broken(wrong.to_string())),
+            Err(error) => return Ok(Received::Broken(error.to_string())),
         };
-        if found != meta {
-            let what = format!("it ends at {} and has {} bytes, crc={:08x}", found.last, found.bytes, found.crc);
-            return Ok(Received::Broken(format!("{what}, which differs from what the leader announced")));
+        if actual != meta {
+            let summary = format!("it ends at {} and has {} bytes, crc={:08x}", actual.last, actual.bytes, actual.crc);
+            return Ok(Received::Broken(format!("{summary}, which differs from what the leader announced")));
         }
-        Ok(Received::Whole(Box::new(Stored { whole: Whole { meta, file, temp }, store })))
+        Ok(Received::Whole(Box::new(Stored { snapshot: TempSnapshot { meta, file, temp }, store })))
     }
 }
 
@@ -364,11 +363,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_growing_snapshot_is_synced_piece_by_piece() {
+    fn writer_syncs_periodically() {
         // `/dev/null` accepts every write, but fails to sync.
         let file = File::options().write(true).open("/dev/null").unwrap();
-        let mut file = Growing { file, unsynced: 0 };
-        let piece = vec![0; SYNC_BYTES / 4];
-        assert_eq!((0..9).take_while(|_| file.write_all(&piece).is_ok()).count(), 4);
+        let mut file = SyncingWriter { file, unsynced: 0 };
+        let chunk = vec![0; SYNC_BYTES / 4];
+        assert_eq!((0..9).take_while(|_| file.write_all(&chunk).is_ok()).count(), 4);
     }
 }

@@ -7,16 +7,16 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, scan_file, without_nuls_at_end};
+use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, scan_file, trim_trailing_nuls};
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
 use crate::effort::{takes_linear_time, work_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
-pub(super) const ME: NodeId = NodeId(1);
-pub(super) const SIZE: u64 = 3;
-pub(super) const OWNER: Owner = Owner { node: ME, size: SIZE, disk: DiskId(0x9f3a_01c2_d4e5_f607) };
+pub(super) const NODE: NodeId = NodeId(1);
+pub(super) const CLUSTER_SIZE: u64 = 3;
+pub(super) const OWNER: Owner = Owner { node: NODE, size: CLUSTER_SIZE, disk: DiskId(0x9f3a_01c2_d4e5_f607) };
 
 /// A temporary directory that is removed on drop.
 pub(super) struct TempDir(pub(super) PathBuf);
@@ -35,7 +35,7 @@ impl TempDir {
     }
 
     pub(super) fn open(&self) -> Result<Opened, DiskError> {
-        open(&self.0, ME, SIZE)
+        open(&self.0, NODE, CLUSTER_SIZE)
     }
 }
 
@@ -59,10 +59,14 @@ pub(super) fn entry(index: u64, term: u64, text: &str) -> Record {
 /// Returns five batches that contain every kind of record except a base.
 fn batches() -> Vec<Vec<Record>> {
     let session = Some(Session { client: ClientId { born: 1, nonce: 0xfeed }, seq: 1 });
-    let numbered = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
+    let with_session = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
     vec![
         vec![vote(1, 1), Record::Entry(Entry { id: EntryId::new(1, 1), command: Command::Noop })],
-        vec![entry(2, 1, "SET 5"), entry(3, 1, ""), Record::Entry(Entry { id: EntryId::new(4, 1), command: numbered })],
+        vec![
+            entry(2, 1, "SET 5"),
+            entry(3, 1, ""),
+            Record::Entry(Entry { id: EntryId::new(4, 1), command: with_session }),
+        ],
         vec![super::files_tests::identity()],
         vec![Record::Vote { term: 3, voted_for: None }, Record::Truncate { from: 3 }, entry(3, 3, "again")],
         vec![entry(4, 3, "00000000 9.1/1 vote term=9 for=none"), entry(5, 3, "last")],
@@ -70,7 +74,7 @@ fn batches() -> Vec<Vec<Record>> {
 }
 
 /// Returns the state after applying `batches`.
-fn after(batches: &[Vec<Record>]) -> Persistent {
+fn state_after(batches: &[Vec<Record>]) -> Persistent {
     let mut persistent = Persistent::default();
     for record in batches.iter().flatten() {
         persistent.apply(record.clone()).unwrap();
@@ -91,11 +95,11 @@ pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Resu
         let bytes = logs.iter().find(|(found, _)| *found == number).map_or(&[][..], |(_, bytes)| bytes);
         recovery.read(number, bytes)?;
     }
-    Ok(recovery.found)
+    Ok(recovery.recovered)
 }
 
 /// Encodes a log file. Also returns the end offset of each batch, starting with the header.
-pub(super) fn log_of(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Vec<usize>) {
+pub(super) fn encode_log(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Vec<usize>) {
     let mut text = String::new();
     encode_header(owner, &mut text);
     let mut ends = vec![text.len()];
@@ -107,17 +111,17 @@ pub(super) fn log_of(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Vec<us
 }
 
 /// Asserts that `scanned` holds exactly the complete batches within the first `len` bytes of the log.
-fn expect_prefix(scanned: &Scanned, ends: &[usize], len: usize) {
-    let whole = ends.iter().filter(|end| **end <= len).count();
-    assert_eq!(scanned.last_batch, whole as u64, "{len} bytes");
-    assert_eq!(scanned.owner, (whole > 0).then_some(OWNER));
-    assert_eq!(scanned.persistent, after(&batches()[..whole.saturating_sub(1)]), "{len} bytes");
-    assert_eq!(scanned.valid_len, whole.checked_sub(1).map_or(0, |last| ends[last]));
+fn assert_prefix(scanned: &Scanned, ends: &[usize], len: usize) {
+    let complete_batches = ends.iter().filter(|end| **end <= len).count();
+    assert_eq!(scanned.last_batch, complete_batches as u64, "{len} bytes");
+    assert_eq!(scanned.owner, (complete_batches > 0).then_some(OWNER));
+    assert_eq!(scanned.persistent, state_after(&batches()[..complete_batches.saturating_sub(1)]), "{len} bytes");
+    assert_eq!(scanned.valid_len, complete_batches.checked_sub(1).map_or(0, |last| ends[last]));
 }
 
 #[test]
-fn the_text_is_what_a_person_can_read() {
-    let (log, _) = log_of(&OWNER, &batches());
+fn log_is_readable_text() {
+    let (log, _) = encode_log(&OWNER, &batches());
     let text = String::from_utf8(log).unwrap();
     let records: Vec<&str> = text.lines().map(|line| &line[9..]).collect();
     assert_eq!(
@@ -140,18 +144,18 @@ fn the_text_is_what_a_person_can_read() {
 }
 
 #[test]
-fn torn_tail_cut_at_every_byte_gives_back_whole_batches() {
-    let (log, ends) = log_of(&OWNER, &batches());
+fn truncation_at_any_byte_recovers_complete_batches() {
+    let (log, ends) = encode_log(&OWNER, &batches());
     for len in 0..=log.len() {
         let scanned = scan(&log[..len]).unwrap_or_else(|corruption| panic!("{len} bytes: {corruption}"));
-        expect_prefix(&scanned, &ends, len);
+        assert_prefix(&scanned, &ends, len);
         assert_eq!(scanned.torn.is_some(), scanned.valid_len < len);
     }
 }
 
 #[test]
-fn torn_tail_filled_with_nul_or_garbage_is_cut() {
-    let (log, ends) = log_of(&OWNER, &batches());
+fn torn_tail_with_nuls_or_garbage_is_truncated() {
+    let (log, ends) = encode_log(&OWNER, &batches());
     // Start after the header, because the file cannot grow beyond it until it is synced.
     for len in ends[0]..log.len() {
         for fill in [&b"\0"[..], b"\n", b"x", b"\xff", b"00000000 9.1/1 vote term=9 for=none\n"] {
@@ -162,27 +166,27 @@ fn torn_tail_filled_with_nul_or_garbage_is_cut() {
             // The first garbage byte may happen to equal the original byte.
             let len = if log.starts_with(&torn[..len + 1]) { len + 1 } else { len };
             let scanned = scan(&torn).unwrap_or_else(|corruption| panic!("{len} bytes and {fill:?}: {corruption}"));
-            expect_prefix(&scanned, &ends, len);
+            assert_prefix(&scanned, &ends, len);
         }
     }
 }
 
 #[test]
-fn torn_tail_with_a_hole_is_cut_although_records_of_its_batch_follow() {
-    let (log, ends) = log_of(&OWNER, &batches());
+fn hole_in_the_last_batch_is_a_torn_write() {
+    let (log, ends) = encode_log(&OWNER, &batches());
     let (start, end) = (ends[4], ends[5]);
     for from in start..end {
         for to in from + 1..end {
             let mut torn = log.clone();
             torn[from..to].fill(0);
-            expect_prefix(&scan(&torn).unwrap(), &ends, start);
+            assert_prefix(&scan(&torn).unwrap(), &ends, start);
         }
     }
 }
 
 #[test]
-fn midlog_corrupt_every_bit_flipped_is_refused_or_cut_but_never_believed() {
-    let (log, ends) = log_of(&OWNER, &batches());
+fn every_flipped_bit_is_detected() {
+    let (log, ends) = encode_log(&OWNER, &batches());
     let last_synced = ends[ends.len() - 2];
     for at in 0..log.len() {
         let flipped = (0..8).map(|bit| log[at] ^ (1 << bit));
@@ -192,7 +196,7 @@ fn midlog_corrupt_every_bit_flipped_is_refused_or_cut_but_never_believed() {
             match scan(&damaged) {
                 Ok(scanned) => {
                     assert!(at >= last_synced, "byte {at} as {byte}: accepted");
-                    expect_prefix(&scanned, &ends, last_synced);
+                    assert_prefix(&scanned, &ends, last_synced);
                 }
                 Err(corruption) => {
                     assert!(at < last_synced, "byte {at} as {byte}: {corruption}");
@@ -206,8 +210,8 @@ fn midlog_corrupt_every_bit_flipped_is_refused_or_cut_but_never_believed() {
 }
 
 #[test]
-fn midlog_corrupt_a_missing_or_doubled_or_moved_line_is_refused() {
-    let (log, _) = log_of(&OWNER, &batches());
+fn missing_duplicated_or_moved_line_is_rejected() {
+    let (log, _) = encode_log(&OWNER, &batches());
     let lines: Vec<&[u8]> = log.split_inclusive(|byte| *byte == b'\n').collect();
     for line in 0..lines.len() {
         let mut without = lines.clone();
@@ -230,100 +234,106 @@ fn midlog_corrupt_a_missing_or_doubled_or_moved_line_is_refused() {
 }
 
 #[test]
-fn a_record_that_cannot_follow_is_refused_even_at_the_end() {
-    for (record, why) in [
+fn conflicting_record_is_rejected_even_at_the_end() {
+    for (record, expected) in [
         (vote(1, 1), "term 1 after term 3"),
         (entry(9, 3, "x"), "entry 9@3 where 6@3"),
         (Record::Truncate { from: 9 }, "cut from 9"),
     ] {
-        let (mut log, _) = log_of(&OWNER, &batches());
+        let (mut log, _) = encode_log(&OWNER, &batches());
         let at = log.len();
         let mut text = String::new();
         encode_batch(7, &[record], &mut text);
         log.extend(text.bytes());
         let corruption = scan(&log).unwrap_err();
         assert_eq!((corruption.line, corruption.offset), (13, at));
-        assert!(corruption.what.contains(why), "{corruption}");
+        assert!(corruption.what.contains(expected), "{corruption}");
     }
 }
 
 #[test]
-fn the_first_record_and_no_other_names_the_node() {
+fn header_must_be_the_first_record() {
     let mut header = String::new();
     encode_header(&OWNER, &mut header);
-    for (before, body, why) in [
+    for (before, body, expected) in [
         (&*header, "2.1/1 node 1 of 3 disk=9f3a01c2d4e5f607", "only the first record"),
         ("", "1.1/1 vote term=3 for=none", "the first record must name the node"),
         (&header, "2.1/1 colour blue", "unknown record with a valid checksum"),
     ] {
         let text = format!("{before}{:08x} {body}\n", crate::text::checksum::crc32(0, body.as_bytes()));
         let corruption = scan(text.as_bytes()).unwrap_err();
-        assert!(corruption.what.contains(why) && corruption.is_foreign == body.contains("colour"), "{corruption:?}");
+        assert!(
+            corruption.what.contains(expected) && corruption.is_foreign == body.contains("colour"),
+            "{corruption:?}"
+        );
     }
 }
 
 /// Reads a log file without its trailing NULs.
-pub(super) fn written(path: &Path) -> Vec<u8> {
+pub(super) fn read_trimmed(path: &Path) -> Vec<u8> {
     let mut bytes = fs::read(path).unwrap();
-    bytes.truncate(without_nuls_at_end(&bytes).len());
+    bytes.truncate(trim_trailing_nuls(&bytes).len());
     bytes
 }
 
 #[test]
-fn a_new_directory_is_made_and_comes_back_as_it_was_left() {
+fn new_directory_is_created_and_reopened() {
     let dir = TempDir::new();
     let nested = dir.0.join("a").join("b");
-    let mut opened = open(&nested, ME, SIZE).unwrap();
+    let mut opened = open(&nested, NODE, CLUSTER_SIZE).unwrap();
     assert_eq!((opened.persistent, opened.notes), (Persistent::default(), vec![]));
     for batch in batches() {
         opened.wal.append(&batch).unwrap();
     }
     opened.wal.append(&[]).unwrap();
     assert_eq!((opened.wal.syncs(), opened.wal.active.last_batch), (6, 6), "one sync a batch, and one at boot");
-    assert_eq!(opened.wal.log_bytes(), written(&opened.wal.active.path).len() as u64);
+    assert_eq!(opened.wal.log_bytes(), read_trimmed(&opened.wal.active.path).len() as u64);
     drop(opened.wal);
 
-    let again = open(&nested, ME, SIZE).unwrap();
-    assert_eq!((again.persistent, again.disk), (after(&batches()), opened.disk));
-    assert_eq!((again.notes, again.wal.active.last_batch), (vec![], 6));
-    drop(again.wal);
+    let reopened = open(&nested, NODE, CLUSTER_SIZE).unwrap();
+    assert_eq!((reopened.persistent, reopened.disk), (state_after(&batches()), opened.disk));
+    assert_eq!((reopened.notes, reopened.wal.active.last_batch), (vec![], 6));
+    drop(reopened.wal);
     let elsewhere = dir.open().unwrap();
     assert_ne!(elsewhere.disk, opened.disk, "each directory has an id of its own");
 }
 
 #[test]
-fn torn_tail_of_a_real_file_is_cut_shown_and_written_over() {
-    let (log, ends) = log_of(&OWNER, &batches());
+fn torn_tail_on_disk_is_truncated_reported_and_overwritten() {
+    let (log, ends) = encode_log(&OWNER, &batches());
     // Each case needs several real syncs, so only some lengths are tested. The `scan` tests cover all of them.
     for len in (0..log.len()).filter(|len| len % 13 == 0 || ends.iter().any(|end| end.abs_diff(*len) <= 1)) {
         let dir = TempDir::new();
         fs::write(dir.wal(), &log[..len]).unwrap();
         let mut opened = dir.open().unwrap();
-        let whole = ends.iter().filter(|end| **end <= len).count();
-        let cut = len > whole.checked_sub(1).map_or(0, |last| ends[last]);
+        let complete_batches = ends.iter().filter(|end| **end <= len).count();
+        let cut = len > complete_batches.checked_sub(1).map_or(0, |last| ends[last]);
         assert_eq!(opened.notes.len(), usize::from(cut), "{len} bytes");
         for note in &opened.notes {
             assert!(note.contains("wal.1: batch") && note.contains("removed the last"), "{note}");
         }
-        assert_eq!(opened.disk == OWNER.disk, whole > 0, "a disk that was never synced is new");
+        assert_eq!(opened.disk == OWNER.disk, complete_batches > 0, "a disk that was never synced is new");
         // Batch numbering continues, and the torn write does not reappear.
-        let rest = &batches()[whole.saturating_sub(1)..];
+        let rest = &batches()[complete_batches.saturating_sub(1)..];
         for batch in rest {
             opened.wal.append(batch).unwrap();
         }
         drop(opened.wal);
-        let bytes = written(&dir.wal());
-        assert_eq!(bytes == log, whole > 0, "{len} bytes");
-        let again = dir.open().unwrap();
-        assert_eq!((again.persistent, again.notes, again.disk), (after(&batches()), vec![], opened.disk));
+        let bytes = read_trimmed(&dir.wal());
+        assert_eq!(bytes == log, complete_batches > 0, "{len} bytes");
+        let reopened = dir.open().unwrap();
+        assert_eq!(
+            (reopened.persistent, reopened.notes, reopened.disk),
+            (state_after(&batches()), vec![], opened.disk)
+        );
     }
 }
 
 /// The error must give the location, the problem and the advice, and the file must remain unchanged.
 #[test]
-fn what_is_no_log_of_this_node_is_refused() {
+fn invalid_log_file_is_rejected() {
     let diary = "Dear diary, today I learned about consensus.\n".repeat(10);
-    let (mut damaged, ends) = log_of(&OWNER, &batches());
+    let (mut damaged, ends) = encode_log(&OWNER, &batches());
     damaged[ends[0] + 12] ^= 1;
     let place = format!("wal.1: line 2, byte {}: the checksum does not match", ends[0]);
     let file = |name: &'static str, bytes: &[u8]| (name, bytes.to_vec());
@@ -335,14 +345,14 @@ fn what_is_no_log_of_this_node_is_refused() {
     ] {
         let dir = TempDir::new();
         fs::write(dir.0.join(name), &bytes).unwrap();
-        let refused = dir.open().unwrap_err().to_string();
-        assert!(refused.contains(error) && refused.contains(help), "{refused}");
+        let message = dir.open().unwrap_err().to_string();
+        assert!(message.contains(error) && message.contains(help), "{message}");
         assert_eq!((fs::read(dir.0.join(name)).unwrap(), dir.wal().exists()), (bytes, name == "wal.1"));
     }
 }
 
 #[test]
-fn a_log_that_cannot_be_opened_written_or_synced_ends_the_node() {
+fn open_fails_on_io_errors() {
     for (device, error, help) in [
         ("/dev/full", "wal.1: cannot write the log at byte 0: No space left on device", "free some disk space"),
         ("/dev/null", "wal.1: cannot sync the log: Invalid argument", ""),
@@ -350,16 +360,16 @@ fn a_log_that_cannot_be_opened_written_or_synced_ends_the_node() {
     ] {
         let dir = TempDir::new();
         symlink(device, dir.wal()).unwrap();
-        let refused = dir.open().unwrap_err().to_string();
-        assert!(refused.contains(error) && refused.contains(help), "{refused}");
+        let message = dir.open().unwrap_err().to_string();
+        assert!(message.contains(error) && message.contains(help), "{message}");
     }
     let file = std::env::current_exe().unwrap();
-    let error = open(&file, ME, SIZE).unwrap_err().to_string();
+    let error = open(&file, NODE, CLUSTER_SIZE).unwrap_err().to_string();
     assert!(error.contains("cannot create the directory") && error.contains("--data-dir"), "{error}");
 }
 
 #[test]
-fn a_failed_write_or_sync_closes_the_log_for_ever() {
+fn failed_write_or_sync_closes_the_log_permanently() {
     for (device, what) in [("/dev/full", "cannot write batch 2 at byte"), ("/dev/null", "cannot sync batch 2 at byte")]
     {
         let dir = TempDir::new();
@@ -377,9 +387,9 @@ fn a_failed_write_or_sync_closes_the_log_for_ever() {
 }
 
 /// A mock disk that accepts half of the first write, and then fails the given number of writes with `StorageFull`.
-struct Full(Cursor<Vec<u8>>, u32);
+struct FullDisk(Cursor<Vec<u8>>, u32);
 
-impl Write for Full {
+impl Write for FullDisk {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self.0.position() {
             0 => self.0.write(&bytes[..bytes.len() / 2]),
@@ -396,21 +406,21 @@ impl Write for Full {
     }
 }
 
-impl Seek for Full {
+impl Seek for FullDisk {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.0.seek(to)
     }
 }
 
 #[test]
-fn a_write_waits_for_the_room_that_a_snapshot_gives_back() {
-    let mut disk = Full(Cursor::default(), 3);
+fn write_is_retried_while_the_disk_is_full() {
+    let mut disk = FullDisk(Cursor::default(), 3);
     write_at(&mut disk, 0, b"a whole batch").unwrap();
     assert_eq!((disk.0.into_inner(), disk.1), (b"a whole batch".to_vec(), 0));
 }
 
 #[test]
-fn a_locked_directory_is_refused_until_its_node_ends() {
+fn locked_directory_is_rejected_until_released() {
     let dir = TempDir::new();
     let first = dir.open().unwrap();
     let error = dir.open().unwrap_err().to_string();
@@ -422,7 +432,7 @@ fn a_locked_directory_is_refused_until_its_node_ends() {
 }
 
 #[test]
-fn a_foreign_directory_is_refused_and_left_alone() {
+fn directory_of_another_node_is_rejected_unchanged() {
     let dir = TempDir::new();
     drop(dir.open().unwrap());
     OpenOptions::new().append(true).open(dir.wal()).unwrap().write_all(b"torn").unwrap();
@@ -430,7 +440,7 @@ fn a_foreign_directory_is_refused_and_left_alone() {
     let error = open(&dir.0, NodeId(2), 3).unwrap_err().to_string();
     assert!(error.contains("belongs to node_1 of 3, but this is node_2 of 3"), "{error}");
     assert!(error.contains("--id 1") && error.contains("--data-dir"), "{error}");
-    let error = open(&dir.0, ME, 5).unwrap_err().to_string();
+    let error = open(&dir.0, NODE, 5).unwrap_err().to_string();
     assert!(error.contains("created for node_1 of 3, but this is node_1 of 5"), "{error}");
     assert!(error.contains("--cluster-size 3"), "{error}");
     assert_eq!(fs::read(dir.wal()).unwrap(), before);
@@ -442,7 +452,7 @@ fn a_long_log_loads_in_linear_time() {
         let entries = 2_000 * size;
         let records: Vec<Record> = (1..=entries).map(|at| entry(at as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
-        let (log, _) = log_of(&OWNER, &batches);
+        let (log, _) = encode_log(&OWNER, &batches);
         let start = work_time();
         assert_eq!(scan(&log).unwrap().persistent.entries.len(), entries);
         work_time() - start
@@ -450,17 +460,17 @@ fn a_long_log_loads_in_linear_time() {
 }
 
 #[test]
-fn the_search_behind_a_bad_record_takes_linear_time() {
+fn search_after_an_invalid_record_takes_linear_time() {
     for joined in [false, true] {
         takes_linear_time(|size| {
             // Fill every line of a batch with decoys that look like the start of a later record.
-            let bait = "00000000 9.1/1 entry 1@1 append \"".repeat(200);
-            let records = (1..=2 * size).map(|index| entry(index as u64, 1, &bait)).collect();
-            let (mut log, ends) = log_of(&OWNER, &[vec![vote(1, 1)], records]);
-            let start_of_bait = ends[1];
-            log[start_of_bait] = b'x';
+            let decoy = "00000000 9.1/1 entry 1@1 append \"".repeat(200);
+            let records = (1..=2 * size).map(|index| entry(index as u64, 1, &decoy)).collect();
+            let (mut log, ends) = encode_log(&OWNER, &[vec![vote(1, 1)], records]);
+            let decoy_start = ends[1];
+            log[decoy_start] = b'x';
             let end = log.len() - 1;
-            for byte in &mut log[start_of_bait..end] {
+            for byte in &mut log[decoy_start..end] {
                 // In the second run, join the whole batch into one line.
                 *byte = if joined && *byte == b'\n' { b'-' } else { *byte };
             }
@@ -472,15 +482,15 @@ fn the_search_behind_a_bad_record_takes_linear_time() {
 }
 
 #[test]
-fn what_could_not_be_read_back_is_not_written() {
+fn encoding_an_unreadable_record_panics() {
     let zero = Session { client: ClientId { born: 0, nonce: 0 }, seq: 0 };
-    let numbered = Command::Append { session: Some(zero), text: "x".into() };
+    let with_session = Command::Append { session: Some(zero), text: "x".into() };
     for record in [
         vote(1 << 53, 1),
         vote(1, 10),
         entry(0, 1, "x"),
         entry(1, 1, &"x".repeat(64 * 1024 + 1)),
-        Record::Entry(Entry { id: EntryId::new(1, 1), command: numbered }),
+        Record::Entry(Entry { id: EntryId::new(1, 1), command: with_session }),
     ] {
         let written = std::panic::catch_unwind(|| encode_batch(2, std::slice::from_ref(&record), &mut String::new()));
         assert!(written.is_err(), "{record:?}");

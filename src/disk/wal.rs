@@ -19,28 +19,28 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::committed::Note;
+use super::committed::CommitFile;
 use super::directory;
-use super::error::{DiskError, OrCannot, has_no_room};
+use super::error::{DiskError, IoContext, is_out_of_space};
 use super::log_text::{self, LogEnd, OPENING_BATCH, wal_name};
 use super::record::Owner;
-use super::snapshots::{Made, Sealed, SnapshotFile, Stored, Whole};
+use super::snapshots::{Made, Sealed, SnapshotFile, Stored, TempSnapshot};
 use crate::store::Store;
 use crate::types::Record;
 
 /// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
 /// length, which makes it a third faster on ext4. The unused part reads as NULs, which readers ignore.
-const AHEAD_BYTES: u64 = 4 * 1024 * 1024;
+const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
 const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
 /// How long a write is retried while the disk is full, and the delay between attempts.
-const ROOM_PATIENCE: Duration = Duration::from_secs(1);
-const ROOM_PAUSE: Duration = Duration::from_millis(1);
+const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The capacity to which the write buffer shrinks after a large batch.
-const KEPT_BUFFER_BYTES: usize = 1024 * 1024;
+const RETAINED_BUFFER_BYTES: usize = 1024 * 1024;
 
 /// The log file that new batches are appended to.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ pub(super) struct ActiveFile {
     /// The number of bytes written, which is also the offset of the next batch.
     pub(super) len: u64,
     /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
-    pub(super) opening: u64,
+    pub(super) opening_len: u64,
 }
 
 /// The outcome of [`Wal::publish`].
@@ -75,12 +75,12 @@ pub struct Wal {
     owner: Owner,
     pub(super) active: ActiveFile,
     /// The length of the active file, including the trailing NULs.
-    ahead: u64,
+    file_len: u64,
     /// The sealed files that no snapshot covers yet, as (file number, length in bytes).
     sealed: Vec<(u64, u64)>,
     /// The total size of the sealed files found at startup, whose snapshot may have been interrupted by a crash. Reset
     /// to 0 by the next rotation.
-    left: u64,
+    sealed_bytes_at_startup: u64,
     /// The current snapshot, which replaces the start of the log.
     snapshot: Option<Arc<SnapshotFile>>,
     /// The encoded batch being written. Reused to avoid an allocation per batch.
@@ -88,7 +88,7 @@ pub struct Wal {
     syncs: u64,
     /// The number of entries appended since startup.
     entries: u64,
-    note: Note,
+    commit_file: CommitFile,
     /// Whether a disk operation has failed. See [`Wal::guarded`].
     failed: bool,
 }
@@ -102,21 +102,21 @@ impl Wal {
         snapshot: Option<Arc<SnapshotFile>>,
         sealed: Vec<(u64, u64)>,
         active: ActiveFile,
-        note: Note,
+        commit_file: CommitFile,
     ) -> Wal {
         Wal {
             dir: dir.to_owned(),
             _lock: lock,
             owner,
-            ahead: active.len,
+            file_len: active.len,
             active,
-            left: sealed.iter().map(|(_, len)| len).sum(),
+            sealed_bytes_at_startup: sealed.iter().map(|(_, len)| len).sum(),
             sealed,
             snapshot,
             buffer: String::new(),
             syncs: 1,
             entries: 0,
-            note,
+            commit_file,
             failed: false,
         }
     }
@@ -131,26 +131,26 @@ impl Wal {
     /// Panics if the batch starts with a [`Record::Base`]. Use [`Wal::rotate`] or [`Wal::install`] for such a batch.
     pub fn append(&mut self, records: &[Record]) -> Result<(), DiskError> {
         assert!(!matches!(records.first(), Some(Record::Base { .. })), "a base opens a new file");
-        self.step(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
+        self.guarded(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
     /// Saves the last committed entry as a hint for the next startup. Does not sync, and ignores errors.
-    pub fn note_committed(&mut self, end: LogEnd) {
-        self.note.write(end);
+    pub fn save_commit(&mut self, end: LogEnd) {
+        self.commit_file.write(end);
     }
 
     /// Runs an operation that modifies the disk, unless an earlier one has failed. After a failure the contents of the
     /// disk are unknown, so the WAL rejects all further operations.
-    fn step<T>(&mut self, act: impl FnOnce(&mut Wal) -> Result<T, DiskError>) -> Result<T, DiskError> {
+    fn guarded<T>(&mut self, operation: impl FnOnce(&mut Wal) -> Result<T, DiskError>) -> Result<T, DiskError> {
         if self.failed {
             let help = "stop the node; a failed write or sync is never retried";
             return Err(DiskError::new(&self.active.path, "the log is closed after a failed write", help));
         }
         // The flag stays set if the operation returns an error or panics.
         self.failed = true;
-        let done = act(self)?;
+        let result = operation(self)?;
         self.failed = false;
-        Ok(done)
+        Ok(result)
     }
 
     /// Encodes `records` as the next batch, writes it to the active file, and syncs the file.
@@ -158,30 +158,30 @@ impl Wal {
         let batch = self.active.last_batch + 1;
         self.buffer.clear();
         log_text::encode_batch(batch, records, &mut self.buffer);
-        self.set_length_ahead(self.buffer.len() as u64);
+        self.extend_file(self.buffer.len() as u64);
         let ActiveFile { file, path, len, .. } = &mut self.active;
-        let failed = |doing: &str, error: io::Error| {
-            DiskError::io(path, &format!("{doing} batch {batch} at byte {len}"), &error)
+        let to_error = |action: &str, error: io::Error| {
+            DiskError::io(path, &format!("{action} batch {batch} at byte {len}"), &error)
         };
-        write_at(file, *len, self.buffer.as_bytes()).map_err(|error| failed("write", error))?;
+        write_at(file, *len, self.buffer.as_bytes()).map_err(|error| to_error("write", error))?;
         self.syncs += 1;
-        file.sync_data().map_err(|error| failed("sync", error))?;
+        file.sync_data().map_err(|error| to_error("sync", error))?;
 
         self.active.last_batch = batch;
         self.entries += records.iter().filter(|record| matches!(record, Record::Entry(_))).count() as u64;
         self.active.len += self.buffer.len() as u64;
-        self.empty_buffer();
+        self.reset_buffer();
         Ok(())
     }
 
     /// Extends the active file to the next multiple of `EXTEND_BYTES`, if a batch of `bytes` does not fit. If the batch
     /// is large or the extension fails, the write itself grows the file.
-    fn set_length_ahead(&mut self, bytes: u64) {
+    fn extend_file(&mut self, bytes: u64) {
         let needed = self.active.len + bytes;
-        if needed > self.ahead {
-            let ahead = needed.next_multiple_of(AHEAD_BYTES);
-            let set = bytes <= SMALL_BATCH_BYTES && self.active.file.set_len(ahead).is_ok();
-            self.ahead = if set { ahead } else { needed };
+        if needed > self.file_len {
+            let file_len = needed.next_multiple_of(EXTEND_BYTES);
+            let extended = bytes <= SMALL_BATCH_BYTES && self.active.file.set_len(file_len).is_ok();
+            self.file_len = if extended { file_len } else { needed };
         }
     }
 
@@ -196,8 +196,8 @@ impl Wal {
     /// # Errors
     /// Fails if the new file cannot be created, written or synced, or if an earlier operation has failed. The node must
     /// then exit.
-    pub fn seal(&mut self, opening: &[Record], store: Store) -> Result<Sealed, DiskError> {
-        self.step(|wal| wal.begin_file(opening))?;
+    pub fn rotate(&mut self, opening: &[Record], store: Store) -> Result<Sealed, DiskError> {
+        self.guarded(|wal| wal.start_next_file(opening))?;
         Ok(Sealed { dir: self.dir.clone(), number: self.active.number, base: base_of(opening), store })
     }
 
@@ -207,9 +207,9 @@ impl Wal {
     /// # Errors
     /// Fails if the rename or the directory sync fails, or if an earlier operation has failed. The node must then exit.
     pub fn publish(&mut self, made: Made) -> Result<Published, DiskError> {
-        self.step(|wal| match &wal.snapshot {
+        self.guarded(|wal| match &wal.snapshot {
             Some(file) if file.number >= made.number => Ok(Published::Outdated(made)),
-            _ => wal.put_in_place(made.whole, made.number).map(Published::InPlace),
+            _ => wal.activate_snapshot(made.snapshot, made.number).map(Published::InPlace),
         })
     }
 
@@ -225,16 +225,16 @@ impl Wal {
             LogEnd { last: meta.last, sum: meta.sum },
             "the log begins where the snapshot ends"
         );
-        self.step(|wal| {
+        self.guarded(|wal| {
             // Write the log file first: a node cannot recover from a snapshot whose log file is missing.
-            wal.begin_file(records)?;
-            let file = wal.put_in_place(stored.whole, wal.active.number)?;
+            wal.start_next_file(records)?;
+            let file = wal.activate_snapshot(stored.snapshot, wal.active.number)?;
             Ok((file, stored.store))
         })
     }
 
     /// Creates the next log file, syncs it and the directory, and makes it the active file.
-    fn begin_file(&mut self, opening: &[Record]) -> Result<(), DiskError> {
+    fn start_next_file(&mut self, opening: &[Record]) -> Result<(), DiskError> {
         let number = self.active.number + 1;
         let path = self.dir.join(wal_name(number));
         self.buffer.clear();
@@ -246,36 +246,38 @@ impl Wal {
             .write(true)
             .create_new(true)
             .open(&path)
-            .or_cannot("create the next log file", &path)?;
-        write_at(&mut file, 0, self.buffer.as_bytes()).or_cannot("write the first records", &path)?;
+            .context("create the next log file", &path)?;
+        write_at(&mut file, 0, self.buffer.as_bytes()).context("write the first records", &path)?;
         self.syncs += 1;
-        file.sync_all().or_cannot("sync the first records", &path)?;
+        file.sync_all().context("sync the first records", &path)?;
         directory::sync(&self.dir)?;
 
         // Trim the trailing NULs of the old file. A failure is harmless, because readers ignore them.
         let _ = self.active.file.set_len(self.active.len);
         self.sealed.push((self.active.number, self.active.len));
         let len = self.buffer.len() as u64;
-        self.active = ActiveFile { file, path, number, last_batch: OPENING_BATCH, len, opening: len };
-        (self.ahead, self.left) = (len, 0);
-        self.empty_buffer();
+        self.active = ActiveFile { file, path, number, last_batch: OPENING_BATCH, len, opening_len: len };
+        (self.file_len, self.sealed_bytes_at_startup) = (len, 0);
+        self.reset_buffer();
         Ok(())
     }
 
     /// Renames the snapshot to `snapshot.<number>`, and starts deleting the files with lower numbers.
-    fn put_in_place(&mut self, whole: Whole, number: u64) -> Result<Arc<SnapshotFile>, DiskError> {
-        let file = Arc::new(whole.publish(&self.dir, number)?);
-        self.sealed.retain(|(sealed, _)| *sealed >= number);
+    fn activate_snapshot(&mut self, snapshot: TempSnapshot, number: u64) -> Result<Arc<SnapshotFile>, DiskError> {
+        let file = Arc::new(snapshot.publish(&self.dir, number)?);
+        self.sealed.retain(|(file_number, _)| *file_number >= number);
         self.snapshot = Some(file.clone());
         let dir = self.dir.clone();
         // Deleting large files is slow, so use a thread. If it cannot be spawned, the next startup deletes them.
-        let _ = thread::Builder::new().name("disk-sweep".to_owned()).spawn(move || directory::sweep(&dir, number));
+        let _ = thread::Builder::new()
+            .name("disk-sweep".to_owned())
+            .spawn(move || directory::remove_obsolete(&dir, number));
         Ok(file)
     }
 
-    fn empty_buffer(&mut self) {
+    fn reset_buffer(&mut self) {
         self.buffer.clear();
-        self.buffer.shrink_to(KEPT_BUFFER_BYTES);
+        self.buffer.shrink_to(RETAINED_BUFFER_BYTES);
     }
 
     /// Returns the number of log file syncs since startup, including the one during recovery.
@@ -296,12 +298,12 @@ impl Wal {
     /// Returns the number of bytes appended since the last rotation. Sealed files found at startup count too, because
     /// their snapshot is still missing.
     pub fn grown_bytes(&self) -> u64 {
-        self.left + self.active_bytes()
+        self.sealed_bytes_at_startup + self.active_bytes()
     }
 
     /// Returns the number of bytes appended to the active file after its opening batch.
     pub fn active_bytes(&self) -> u64 {
-        self.active.len - self.active.opening
+        self.active.len - self.active.opening_len
     }
 
     /// Swaps the active file's handle, so that a test can inject I/O errors.
@@ -313,12 +315,14 @@ impl Wal {
 
 /// Writes `bytes` at `offset`, retrying for up to `DISK_FULL_TIMEOUT` if the disk is full. A snapshot that does not fit
 /// fills the disk only briefly, until its file is removed.
-pub(super) fn write_at(file: &mut (impl Write + Seek), at: u64, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_at(file: &mut (impl Write + Seek), offset: u64, bytes: &[u8]) -> io::Result<()> {
     let start = Instant::now();
     loop {
-        match file.seek(SeekFrom::Start(at)).and_then(|_| file.write_all(bytes)) {
-            Err(error) if has_no_room(&error) && start.elapsed() < ROOM_PATIENCE => thread::sleep(ROOM_PAUSE),
-            done => return done,
+        match file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes)) {
+            Err(error) if is_out_of_space(&error) && start.elapsed() < DISK_FULL_TIMEOUT => {
+                thread::sleep(DISK_FULL_RETRY_DELAY)
+            }
+            result => return result,
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
-use super::form::{Part, known, literal, one_of, parts, put, take};
+use super::template::{Part, known, literal, one_of, parts, put, take};
 use crate::event::{Event, Fact, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
@@ -205,31 +205,31 @@ impl Fact {
         let (mut snapshot, mut last) = (EntryId::ZERO, EntryId::ZERO);
         let mut sum = 0;
         // Parse the optional parts from the end, until only the settings remain.
-        while let Some((before, mut thing)) = text.rsplit_once(", ") {
-            let thing = &mut thing;
-            if literal(thing, "new disk").is_some() {
+        while let Some((before, mut part)) = text.rsplit_once(", ") {
+            let part = &mut part;
+            if literal(part, "new disk").is_some() {
                 new_disk = true;
-                disk = if literal(thing, " ").is_some() { DiskId::take(thing) } else { disk };
-            } else if literal(thing, "disk ").is_some() {
-                disk = DiskId::take(thing);
-            } else if literal(thing, "snapshot through ").is_some() {
-                snapshot = EntryId::take(thing)?;
-            } else if literal(thing, "log through ").is_some() {
-                take!(thing (): id " sum=" checksum);
+                disk = if literal(part, " ").is_some() { DiskId::take(part) } else { disk };
+            } else if literal(part, "disk ").is_some() {
+                disk = DiskId::take(part);
+            } else if literal(part, "snapshot through ").is_some() {
+                snapshot = EntryId::take(part)?;
+            } else if literal(part, "log through ").is_some() {
+                take!(part (): id " sum=" checksum);
                 (last, sum) = (id, checksum);
-            } else if *thing != "empty log" {
+            } else if *part != "empty log" {
                 break;
             }
             *text = before;
         }
         let settings = String::take(text)?.into();
-        let is_real = (1..=MAX_CLUSTER_SIZE).contains(&size) && snapshot <= last;
-        is_real.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
+        let is_valid = (1..=MAX_CLUSTER_SIZE).contains(&size) && snapshot <= last;
+        is_valid.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
     }
 
     /// Returns `false` for a truncated SNAPSHOT line. Complete `made …` and `installed …` lines have their own
     /// variants, and never parse as free text.
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         !matches!(self, Fact::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
     }
 }
@@ -267,11 +267,11 @@ impl FromStr for Event {
 
     /// Parses a line that has no colour codes. Never panics.
     fn from_str(line: &str) -> Result<Event, TextError> {
-        let wrong = || TextError(format!("no line of a node: {}", shorten(line)));
-        let event = read_event(line).ok_or_else(wrong)?;
+        let error = || TextError(format!("no line of a node: {}", shorten(line)));
+        let event = parse_event(line).ok_or_else(error)?;
         // Reject all non-canonical spellings by formatting the event again and comparing.
-        let mut written = String::with_capacity(line.len());
-        if write!(written, "{event}").is_ok() && written == line { Ok(event) } else { Err(wrong()) }
+        let mut formatted = String::with_capacity(line.len());
+        if write!(formatted, "{event}").is_ok() && formatted == line { Ok(event) } else { Err(error()) }
     }
 }
 
@@ -279,7 +279,7 @@ impl Event {
     /// Parses a line whose column padding may have been collapsed, for example by a web page or an email client.
     pub fn read(line: &str) -> Option<Event> {
         line.parse().ok().or_else(|| {
-            let line = squeezed(line);
+            let line = collapse_whitespace(line);
             let columns: Vec<&str> = line.splitn(6, ' ').collect();
             let [time, node, term, role, topic, text] = columns[..] else { return None };
             format!("{time} {node} {term:<TERM_WIDTH$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {text}").parse().ok()
@@ -288,34 +288,34 @@ impl Event {
 }
 
 /// Collapses each run of whitespace to one space, except in quoted strings.
-fn squeezed(line: &str) -> String {
-    let (mut text, mut blank) = (String::with_capacity(line.len()), false);
+fn collapse_whitespace(line: &str) -> String {
+    let (mut text, mut pending_space) = (String::with_capacity(line.len()), false);
     let (mut strings, mut in_string) = (Strings::default(), false);
-    for letter in line.chars() {
-        if letter.is_whitespace() && !in_string {
-            blank = true;
+    for c in line.chars() {
+        if c.is_whitespace() && !in_string {
+            pending_space = true;
             continue;
         }
-        text.push_str(if std::mem::take(&mut blank) { " " } else { "" });
-        text.push(letter);
-        in_string = strings.step(letter);
+        text.push_str(if std::mem::take(&mut pending_space) { " " } else { "" });
+        text.push(c);
+        in_string = strings.step(c);
     }
     text
 }
 
-fn read_event(mut line: &str) -> Option<Event> {
-    let time = TimeOfDay::read(column(&mut line, 0)?)?;
-    let node = NodeId::take(&mut column(&mut line, 0)?)?;
-    let term = u64::take(&mut column(&mut line, TERM_WIDTH)?.strip_prefix('t')?)?;
-    let role = column(&mut line, ROLE_WIDTH)?;
-    let role = Role::ALL.into_iter().find(|known| known.column() == role)?;
-    let topic = column(&mut line, TOPIC_WIDTH)?;
-    let (_, fact) = Fact::take(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_whole())?;
+fn parse_event(mut line: &str) -> Option<Event> {
+    let time = TimeOfDay::read(take_column(&mut line, 0)?)?;
+    let node = NodeId::take(&mut take_column(&mut line, 0)?)?;
+    let term = u64::take(&mut take_column(&mut line, TERM_WIDTH)?.strip_prefix('t')?)?;
+    let role = take_column(&mut line, ROLE_WIDTH)?;
+    let role = Role::ALL.into_iter().find(|candidate| candidate.column() == role)?;
+    let topic = take_column(&mut line, TOPIC_WIDTH)?;
+    let (_, fact) = Fact::take(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
     Some(Event { at: time.0, node, term, role, fact })
 }
 
 /// Consumes one column, including its padding and the separating space, and returns its value.
-fn column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
+fn take_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
     let (word, rest) = line.split_once(' ')?;
     *line = rest;
     (word.len()..width).try_for_each(|_| literal(line, " "))?;

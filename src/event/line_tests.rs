@@ -5,7 +5,7 @@ use super::*;
 use crate::effort::cases;
 use crate::event::Span;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::{any_text, lines_come_back, nothing_else_reads};
+use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};
 
 /// At least one line for each row of `facts!`.
@@ -71,13 +71,13 @@ pub const SAMPLE: &str = r#"
 00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\nlines"#;
 
 #[test]
-fn lines_come_back_and_no_other_line_reads() {
-    let again = |line: &str| line.parse::<Event>().ok().map(|event| event.to_string());
+fn lines_round_trip_and_are_canonical() {
+    let reencode = |line: &str| line.parse::<Event>().ok().map(|event| event.to_string());
     let lines: Vec<&str> = SAMPLE.lines().skip(1).collect();
     let (words, others): (Vec<&str>, Vec<&str>) = lines.iter().partition(|line| line.contains(" CLIENT "));
-    assert_eq!(again(words[0]).as_deref(), Some(words[0]));
-    lines_come_back(&others, again);
-    nothing_else_reads(&lines, again);
+    assert_eq!(reencode(words[0]).as_deref(), Some(words[0]));
+    assert_round_trip(&others, reencode);
+    assert_canonical(&lines, reencode);
     let line = "00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\\nlines";
     assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(Fact::Error { text: "two\nlines".to_string() }));
     // These lines look plausible, but a correct node never prints them.
@@ -97,34 +97,34 @@ fn lines_come_back_and_no_other_line_reads() {
         "SNAPSHOT   made through 100@3 sum=1f3c09aa: 2345 bytes",
         "SNAPSHOT   installed through 100@3 sum=1f3c09aa: 2345 bytes",
     ] {
-        assert_eq!(again(&format!("{start}{bad}")), None, "{bad}");
+        assert_eq!(reencode(&format!("{start}{bad}")), None, "{bad}");
     }
 }
 
 /// Rows are tried from top to bottom, so a row that accepts any text shadows the later rows of its topic.
 #[test]
-fn each_row_of_the_table_reads_a_line() {
+fn every_table_row_is_reachable() {
     let row = |line: &str| {
         let event: Event = line.parse().unwrap();
         let Event { node, term, role, ref fact, .. } = event;
         Fact::take(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
     };
     let reached: BTreeSet<usize> = SAMPLE.lines().skip(1).map(row).collect();
-    let unread: Vec<_> = (1..).zip(ROWS).filter(|(row, _)| !reached.contains(row)).map(|(_, fact)| fact).collect();
+    let unreached: Vec<_> = (1..).zip(ROWS).filter(|(row, _)| !reached.contains(row)).map(|(_, fact)| fact).collect();
     assert!(
-        unread.is_empty(),
-        "{unread:?}: add a line to SAMPLE. If it is there, an earlier row reads it: move yours up"
+        unreached.is_empty(),
+        "{unreached:?}: add a line to SAMPLE. If it is there, an earlier row reads it: move yours up"
     );
 }
 
 /// Returns a random command. Its strings may resemble the syntax of a log line, or be too long to show in full.
-fn any_command(random: &mut Random) -> Command {
-    const LIKE_WORDS: [&str; 6] =
+fn random_command(random: &mut Random) -> Command {
+    const SYNTAX_LOOKALIKES: [&str; 6] =
         ["", " … ", "… 3 strings 9 bytes", "\" from client", " sum=00000000", "append-to \"a\" \"b\""];
     let text = |random: &mut Random| match random.below(3) {
-        0 => any_text(random),
-        1 => any_text(random).repeat(100),
-        _ => LIKE_WORDS[random.below(6) as usize].to_owned(),
+        0 => random_text(random),
+        1 => random_text(random).repeat(100),
+        _ => SYNTAX_LOOKALIKES[random.below(6) as usize].to_owned(),
     };
     let kind = match random.below(4) {
         0 => return Command::Noop,
@@ -139,13 +139,13 @@ fn any_command(random: &mut Random) -> Command {
 }
 
 #[test]
-fn events_come_back_whatever_their_strings_say() {
+fn events_with_random_strings_round_trip() {
     let event = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
     let mut random = Random::from_seed(21);
     for _ in 0..cases(2_000) {
-        let error = event(Fact::Error { text: any_text(&mut random) });
+        let error = event(Fact::Error { text: random_text(&mut random) });
         assert_eq!(error.to_string().parse(), Ok(error));
-        let entry = |index| Entry { id: EntryId::new(index, 1), command: any_command(&mut random) };
+        let entry = |index| Entry { id: EntryId::new(index, 1), command: random_command(&mut random) };
         let entries = [5, 6].map(entry);
         for last in &entries {
             let span = Span::of(&entries[0], last, 7);
@@ -158,7 +158,7 @@ fn events_come_back_whatever_their_strings_say() {
 }
 
 #[test]
-fn long_texts_are_shown_by_their_start_and_the_checksum() {
+fn long_strings_show_a_prefix_and_a_checksum() {
     let entry = |index, text: &str| Entry {
         id: EntryId::new(index, 1),
         command: Command::Append { session: None, text: text.into() },

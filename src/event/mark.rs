@@ -18,10 +18,10 @@ use crate::text::checksum::crc32;
 use crate::text::{Strings, number, push_number};
 
 /// Has no digits, because `#142abc` could be line 14 or line 142. Omits `l`, which looks like 1.
-const LETTERS: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
+const ALPHABET: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
 /// With four letters, about one in 330,000 modified lines has a valid mark by chance.
-const LENGTH: u32 = 4;
-const SPACE: u32 = (LETTERS.len() as u32).pow(LENGTH);
+const LETTER_COUNT: u32 = 4;
+const MODULUS: u32 = (ALPHABET.len() as u32).pow(LETTER_COUNT);
 
 /// Identifies one run of one node, from startup to exit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,19 +38,19 @@ pub struct Mark {
 #[derive(Debug, Default)]
 pub struct Marker {
     life: Life,
-    lines: u64,
+    line_count: u64,
 }
 
 impl Marker {
     /// Returns the mark for the next line.
     pub fn next(&mut self, line: &str) -> Mark {
-        self.lines += 1;
-        let sum = checksum(self.lines, line);
-        let letters = (sum + self.life.0) % SPACE;
-        if self.lines == 1 {
+        self.line_count += 1;
+        let sum = checksum(self.line_count, line);
+        let letters = (sum + self.life.0) % MODULUS;
+        if self.line_count == 1 {
             self.life = Life(sum);
         }
-        Mark { number: self.lines, letters }
+        Mark { number: self.line_count, letters }
     }
 }
 
@@ -59,10 +59,13 @@ impl Mark {
     pub fn split(line: &str) -> Option<(&str, Mark)> {
         let line = line.trim_end();
         let (text, mark) = line.rsplit_once('#')?;
-        let (digits, letters) = mark.split_at_checked(mark.len().checked_sub(LENGTH as usize)?)?;
-        let place = |letter: u8| LETTERS.iter().position(|known| *known == letter).map(|place| place as u32);
-        let letters =
-            letters.bytes().rev().try_fold(0, |sum, letter| Some(sum * LETTERS.len() as u32 + place(letter)?))?;
+        let (digits, letters) = mark.split_at_checked(mark.len().checked_sub(LETTER_COUNT as usize)?)?;
+        let digit_value =
+            |letter: u8| ALPHABET.iter().position(|known| *known == letter).map(|digit_value| digit_value as u32);
+        let letters = letters
+            .bytes()
+            .rev()
+            .try_fold(0, |sum, letter| Some(sum * ALPHABET.len() as u32 + digit_value(letter)?))?;
         let number = number(digits).filter(|number| *number > 0)?;
         Some((text.trim_end(), Mark { number, letters }))
     }
@@ -70,13 +73,13 @@ impl Mark {
     /// Returns the offset just after the first mark, which is the end of that line. Ignores `#` in quoted strings.
     pub fn end(text: &[u8]) -> Option<usize> {
         let mut strings = Strings::default();
-        let ends = |at: usize| {
+        let mark_end = |at: usize| {
             let digits = text[at + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-            let end = at + 1 + digits + LENGTH as usize;
+            let end = at + 1 + digits + LETTER_COUNT as usize;
             let mark = str::from_utf8(text.get(at..end)?).ok()?;
             Mark::split(mark).map(|_| end)
         };
-        (0..text.len()).filter(|at| !strings.step(text[*at]) && text[*at] == b'#').find_map(ends)
+        (0..text.len()).filter(|at| !strings.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
     }
 
     /// Returns the line without its mark.
@@ -87,7 +90,7 @@ impl Mark {
     /// Returns the run that printed the line. The result is meaningful only if the line is intact.
     pub fn life(self, line: &str) -> Life {
         let sum = checksum(self.number, line);
-        match (self.letters + SPACE - sum) % SPACE {
+        match (self.letters + MODULUS - sum) % MODULUS {
             0 if self.number == 1 => Life(sum),
             rest => Life(rest),
         }
@@ -101,9 +104,9 @@ impl Mark {
 
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = LETTERS.len() as u32;
+        let count = ALPHABET.len() as u32;
         let letters =
-            [1, count, count.pow(2), count.pow(3)].map(|unit| LETTERS[(self.letters / unit % count) as usize]);
+            [1, count, count.pow(2), count.pow(3)].map(|unit| ALPHABET[(self.letters / unit % count) as usize]);
         write!(f, "#{}{}", self.number, str::from_utf8(&letters).unwrap_or_default())
     }
 }
@@ -116,33 +119,33 @@ fn checksum(number: u64, line: &str) -> u32 {
     text.push(' ');
     let (mut text, mut rest) = (text.into_bytes(), line);
     while !rest.is_empty() {
-        let (words, string, after) = next_string(rest);
-        push_words(&mut text, words.trim());
+        let (words, string, after) = split_at_string(rest);
+        push_collapsed(&mut text, words.trim());
         text.extend(string.as_bytes());
         rest = after;
     }
-    crc32(0, &text) % SPACE
+    crc32(0, &text) % MODULUS
 }
 
 /// Appends `words`, collapsing each run of whitespace to one space. The loop is branchless, as it runs for every line.
-fn push_words(out: &mut Vec<u8>, words: &str) {
+fn push_collapsed(out: &mut Vec<u8>, words: &str) {
     let start = out.len();
     match words.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {
         true => out.extend(words.as_bytes()),
         false => out.extend(words.replace(char::is_whitespace, " ").as_bytes()),
     }
-    let (bytes, mut len, mut before) = (&mut out[..], start, 0);
+    let (bytes, mut len, mut previous) = (&mut out[..], start, 0);
     for at in start..bytes.len() {
         let byte = bytes[at];
         bytes[len] = byte;
-        len += usize::from((byte != b' ') | (before != b' '));
-        before = byte;
+        len += usize::from((byte != b' ') | (previous != b' '));
+        previous = byte;
     }
     out.truncate(len);
 }
 
 /// Splits `text` around its first quoted string, and returns (before, string, after).
-fn next_string(text: &str) -> (&str, &str, &str) {
+fn split_at_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
     let mut strings = Strings::default();
     match text.bytes().skip(start).position(|byte| !strings.step(byte)) {
@@ -164,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn all_lines_of_a_life_name_it_and_no_other() {
+    fn marks_identify_their_run() {
         let (first, second) =
             (marked(&[START, COMMIT, COMMIT]), marked(&[&START.replace("848", "849"), COMMIT, COMMIT]));
         let life = |line: &str| Mark::split(line).map(|(text, mark)| (mark.number, mark.life(text))).unwrap();
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn blanks_count_in_strings_alone() {
+    fn whitespace_matters_only_in_strings() {
         let line = &marked(&[START, COMMIT])[1];
         let life = |line: &str| Mark::split(line).map(|(text, mark)| mark.life(text));
         assert_eq!(life(&line.replace("  FOLLOWER  ", "\u{a0}FOLLOWER ")), life(line));

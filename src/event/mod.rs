@@ -1,6 +1,5 @@
 //! Typed events for a node's log output. Each event is printed as one line, and can be parsed from it.
 
-mod form;
 pub(crate) mod line;
 pub mod mark;
 pub mod order;
@@ -11,6 +10,7 @@ mod reason;
 pub mod repeats;
 mod settings;
 mod span;
+mod template;
 pub(crate) mod writer;
 
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub use reason::{Address, Reason};
 pub use settings::StartSettings;
 pub use span::{EntryText, Span};
 
-use crate::text::names;
+use crate::text::str_enum;
 use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
 /// One line of a node's log output. `term` and `role` are the values after the event.
@@ -44,7 +44,7 @@ pub enum Source {
     Leader(NodeId),
 }
 
-names! {
+str_enum! {
     /// The state of the connection to a peer, and its name in log lines.
     PeerState:
     Connected "connected",

@@ -10,7 +10,7 @@ use crate::types::{EntryId, Index, NodeId, Role, Term};
 
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How far a clock may move backwards across a restart. A larger jump is interpreted as the next day.
-const SET_BACK: Duration = Duration::from_secs(2 * 60 * 60);
+const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// An occurrence that one log line reports, and that other lines depend on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     let (node, term) = (event.node, event.term);
     let next = term.saturating_add(1);
     let mut entries = None;
-    let mut of = |first: Index, last: Index| entries = Some(first..=last);
+    let mut set_entries = |first: Index, last: Index| entries = Some(first..=last);
     let cause = match &event.fact {
         Fact::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next),
         Fact::AskedAgain { .. } => Cause::Asks(node, next),
@@ -60,19 +60,19 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
         Fact::Received { pre, .. } => Cause::Elects(node, if *pre { next } else { term }, *pre),
         Fact::HeartbeatSent { .. } => Cause::Beat(node),
         Fact::Append { span, .. } => {
-            of(span.first.index, span.last.index);
+            set_entries(span.first.index, span.last.index);
             Cause::Has(node, span.last.term)
         }
         Fact::Installed { last, .. } => {
-            of(0, last.index);
+            set_entries(0, last.index);
             Cause::Has(node, last.term)
         }
         Fact::Replicated { first, last, .. } => {
-            of(first.index, last.index);
+            set_entries(first.index, last.index);
             Cause::Copied(node, last.term)
         }
         Fact::Commit { span } if event.role == Role::Leader => {
-            of(span.first.index, span.last.index);
+            set_entries(span.first.index, span.last.index);
             Cause::Commits(term)
         }
         _ => return None,
@@ -83,10 +83,10 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
 /// Returns the causes that this event depends on. Other events report them.
 pub fn needs(event: &Event) -> Vec<CauseRef> {
     let (node, term) = (event.node, event.term);
-    let alone = |cause| CauseRef { cause, entries: None };
-    let of = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
+    let bare = |cause| CauseRef { cause, entries: None };
+    let for_entry = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
     match &event.fact {
-        Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => vec![alone(match why {
+        Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => vec![bare(match why {
             Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
             Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
             Reason::LeaderHas { leader, .. } => Cause::Leads(*leader, term),
@@ -94,23 +94,23 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
             Reason::Votes { .. } => Cause::Elects(node, term, false),
             _ => return Vec::new(),
         })],
-        Fact::Granted { pre: true, to, term } => vec![alone(Cause::Asks(*to, *term))],
-        Fact::Granted { to, .. } | Fact::Denied { pre: false, to, .. } => vec![alone(Cause::IsAt(*to, term))],
+        Fact::Granted { pre: true, to, term } => vec![bare(Cause::Asks(*to, *term))],
+        Fact::Granted { to, .. } | Fact::Denied { pre: false, to, .. } => vec![bare(Cause::IsAt(*to, term))],
         Fact::Received { pre, from, .. } => {
             let term = term.saturating_add(u64::from(*pre));
-            vec![alone(Cause::Granted { pre: *pre, by: *from, to: node, term })]
+            vec![bare(Cause::Granted { pre: *pre, by: *from, to: node, term })]
         }
-        Fact::Refused { by, .. } => vec![alone(Cause::Denied { by: *by, to: node })],
-        Fact::HeartbeatReceived { from } => vec![alone(Cause::Leads(*from, term)), alone(Cause::Beat(*from))],
+        Fact::Refused { by, .. } => vec![bare(Cause::Denied { by: *by, to: node })],
+        Fact::HeartbeatReceived { from } => vec![bare(Cause::Leads(*from, term)), bare(Cause::Beat(*from))],
         Fact::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
-            vec![alone(Cause::Leads(*leader, term)), of(Cause::Has(*leader, last.term), last)]
+            vec![bare(Cause::Leads(*leader, term)), for_entry(Cause::Has(*leader, last.term), last)]
         }
-        Fact::Installed { from, .. } => vec![alone(Cause::Leads(*from, term))],
-        Fact::Replicated { last, on, .. } => vec![of(Cause::Has(*on, last.term), last)],
+        Fact::Installed { from, .. } => vec![bare(Cause::Leads(*from, term))],
+        Fact::Replicated { last, on, .. } => vec![for_entry(Cause::Has(*on, last.term), last)],
         Fact::Commit { span: Span { last, .. } } if event.role == Role::Leader => {
-            vec![of(Cause::Has(node, last.term), last), of(Cause::Copied(node, last.term), last)]
+            vec![for_entry(Cause::Has(node, last.term), last), for_entry(Cause::Copied(node, last.term), last)]
         }
-        Fact::Commit { span } => vec![of(Cause::Commits(term), &span.last)],
+        Fact::Commit { span } => vec![for_entry(Cause::Commits(term), &span.last)],
         _ => Vec::new(),
     }
 }
@@ -118,19 +118,19 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
 /// A line that reports a cause. `first..=last` is its range of entries. If it has no entries, both are its time in
 /// milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct CauseAt {
+struct CauseLine {
     cause: Cause,
     last: i128,
     stream: usize,
-    place: usize,
+    position: usize,
     first: i128,
 }
 
-impl CauseAt {
-    fn of(event: &Event, at: i128, stream: usize, place: usize) -> Option<CauseAt> {
+impl CauseLine {
+    fn from_event(event: &Event, at: i128, stream: usize, position: usize) -> Option<CauseLine> {
         let CauseRef { cause, entries } = shows(event)?;
         let (first, last) = entries.map_or((at, at), |entries| ((*entries.start()).into(), (*entries.end()).into()));
-        Some(CauseAt { cause, last, stream, place, first })
+        Some(CauseLine { cause, last, stream, position, first })
     }
 }
 
@@ -142,12 +142,12 @@ struct Stream<'a> {
     /// The number of lines merged so far.
     merged: usize,
     /// An estimate of how far this stream's clock is ahead of the others, in milliseconds.
-    ahead: i128,
+    clock_offset: i128,
 }
 
 impl Stream<'_> {
-    fn time(&self, place: usize) -> Option<i128> {
-        self.times.get(place).map(|at| millis(at) - self.ahead)
+    fn time(&self, position: usize) -> Option<i128> {
+        self.times.get(position).map(|at| millis(at) - self.clock_offset)
     }
 }
 
@@ -156,43 +156,45 @@ impl Stream<'_> {
 /// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
 /// the cause's stream is emitted up to the cause, and its clock is corrected by the difference from then on. Causes
 /// that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
-fn by_cause(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
-    let mut streams = with_times(streams);
-    let lines = |(number, stream): (usize, &Stream)| {
+fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
+    let mut streams = build_streams(streams);
+    let lines = |(stream_id, stream): (usize, &Stream)| {
         let lines = stream.lines.iter().zip(&stream.times).enumerate();
-        lines.filter_map(|(place, (event, at))| CauseAt::of(event, millis(at), number, place)).collect::<Vec<_>>()
+        lines
+            .filter_map(|(position, (event, at))| CauseLine::from_event(event, millis(at), stream_id, position))
+            .collect::<Vec<_>>()
     };
-    let mut causes: Vec<CauseAt> = streams.iter().enumerate().flat_map(lines).collect();
+    let mut causes: Vec<CauseLine> = streams.iter().enumerate().flat_map(lines).collect();
     causes.sort_unstable();
-    let head = |streams: &[Stream], number: usize| {
-        let place = streams[number].merged;
-        Some(Reverse((streams[number].time(place)?, number, place)))
+    let head = |streams: &[Stream], stream_id: usize| {
+        let position = streams[stream_id].merged;
+        Some(Reverse((streams[stream_id].time(position)?, stream_id, position)))
     };
-    let mut heads: BinaryHeap<_> = (0..streams.len()).filter_map(|number| head(&streams, number)).collect();
+    let mut heads: BinaryHeap<_> = (0..streams.len()).filter_map(|stream_id| head(&streams, stream_id)).collect();
     let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
-    let mut waits = vec![false; streams.len()];
-    while let Some(Reverse((_, first, place))) = heads.pop() {
+    let mut is_blocked = vec![false; streams.len()];
+    while let Some(Reverse((_, first_id, position))) = heads.pop() {
         // A stack of lines, each blocked by the stream of the line above it.
-        let mut chain = vec![(first, place)];
-        while let Some((mut number, place)) = chain.pop() {
-            waits[number] = false;
-            if streams[number].merged != place {
+        let mut chain = vec![(first_id, position)];
+        while let Some((mut stream_id, position)) = chain.pop() {
+            is_blocked[stream_id] = false;
+            if streams[stream_id].merged != position {
                 continue;
             }
-            if let Some(cause) = missing(&streams, &causes, number) {
-                let late = streams[cause.stream].time(cause.place).zip(streams[number].time(place));
-                chain.push((number, place));
-                waits[number] = true;
-                number = cause.stream;
-                if !waits[number] {
-                    streams[number].ahead += late.map_or(0, |(cause, effect)| (cause - effect).max(0));
-                    chain.push((number, streams[number].merged));
+            if let Some(cause) = blocking_cause(&streams, &causes, stream_id) {
+                let timestamps = streams[cause.stream].time(cause.position).zip(streams[stream_id].time(position));
+                chain.push((stream_id, position));
+                is_blocked[stream_id] = true;
+                stream_id = cause.stream;
+                if !is_blocked[stream_id] {
+                    streams[stream_id].clock_offset += timestamps.map_or(0, |(cause, effect)| (cause - effect).max(0));
+                    chain.push((stream_id, streams[stream_id].merged));
                     continue;
                 }
             }
-            order.push((number, streams[number].merged));
-            streams[number].merged += 1;
-            heads.extend(head(&streams, number));
+            order.push((stream_id, streams[stream_id].merged));
+            streams[stream_id].merged += 1;
+            heads.extend(head(&streams, stream_id));
         }
     }
     order
@@ -202,57 +204,57 @@ fn by_cause(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
 /// order. Does nothing if `event` returns `None` for any line.
 pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
     let mut nodes: BTreeMap<NodeId, (Vec<&Event>, Vec<usize>)> = BTreeMap::new();
-    for (number, line) in lines.iter().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         let Some(event) = event(line) else { return };
-        let (events, numbers) = nodes.entry(event.node).or_default();
+        let (events, indexes) = nodes.entry(event.node).or_default();
         events.push(event);
-        numbers.push(number);
+        indexes.push(index);
     }
-    let (streams, numbers): (Vec<_>, Vec<_>) = nodes.into_values().unzip();
-    let order = by_cause(&streams);
-    let mut old: Vec<Option<T>> = lines.drain(..).map(Some).collect();
-    lines.extend(order.into_iter().filter_map(|(stream, place)| old[numbers[stream][place]].take()));
+    let (streams, indexes): (Vec<_>, Vec<_>) = nodes.into_values().unzip();
+    let order = merge_causally(&streams);
+    let mut unsorted: Vec<Option<T>> = lines.drain(..).map(Some).collect();
+    lines.extend(order.into_iter().filter_map(|(stream, position)| unsorted[indexes[stream][position]].take()));
 }
 
 /// Returns an unmerged cause in another stream that must precede this stream's next line, if any.
-fn missing<'a>(streams: &[Stream], causes: &'a [CauseAt], number: usize) -> Option<&'a CauseAt> {
-    let stream = &streams[number];
+fn blocking_cause<'a>(streams: &[Stream], causes: &'a [CauseLine], stream_id: usize) -> Option<&'a CauseLine> {
+    let stream = &streams[stream_id];
     let now = stream.time(stream.merged)?;
     needs(stream.lines[stream.merged]).into_iter().find_map(|CauseRef { cause, entries }| {
-        let causes = &causes[causes.partition_point(|known| known.cause < cause)..];
-        let before = |last: i128| causes.partition_point(|known| (known.cause, known.last) < (cause, last));
+        let causes = &causes[causes.partition_point(|line| line.cause < cause)..];
+        let lower_bound = |last: i128| causes.partition_point(|line| (line.cause, line.last) < (cause, last));
         let found = match entries.map(|entries| i128::from(*entries.end())) {
-            Some(index) => causes.get(before(index)).filter(|known| known.first <= index),
+            Some(index) => causes.get(lower_bound(index)).filter(|line| line.first <= index),
             // Use the latest matching cause up to now, or else the next one. Heartbeats and denials repeat, so never
             // wait for a future one.
-            None => match before(now + streams[causes.first()?.stream].ahead + 1) {
+            None => match lower_bound(now + streams[causes.first()?.stream].clock_offset + 1) {
                 0 if matches!(cause, Cause::Beat(_) | Cause::Denied { .. }) => None,
                 after => causes.get(after.saturating_sub(1)),
             },
         };
-        found.filter(|known| {
-            known.cause == cause && known.stream != number && known.place >= streams[known.stream].merged
+        found.filter(|line| {
+            line.cause == cause && line.stream != stream_id && line.position >= streams[line.stream].merged
         })
     })
 }
 
-fn with_times<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
+fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
     let stream = |lines: &'a Vec<&'a Event>| {
         let mut at = Duration::ZERO;
-        let (mut latest, mut later) = (at, at);
+        let (mut latest, mut correction) = (at, at);
         let time = |event: &&Event| {
             at = on_its_day(event.at, at, matches!(event.fact, Fact::Start { .. }));
             // If the clock was set back, shift the following times so that they never decrease.
-            latest = latest.max(at + later);
-            later = latest - at;
+            latest = latest.max(at + correction);
+            correction = latest - at;
             latest
         };
-        Stream { lines, times: lines.iter().map(time).collect(), merged: 0, ahead: 0 }
+        Stream { lines, times: lines.iter().map(time).collect(), merged: 0, clock_offset: 0 }
     };
     let mut streams: Vec<Stream> = streams.iter().map(stream).collect();
     let days = days_later(streams.iter().map(|stream| span(stream.times.iter().copied())));
     for (stream, days) in streams.iter_mut().zip(days) {
-        stream.ahead = -millis(&(DAY * days));
+        stream.clock_offset = -millis(&(DAY * days));
     }
     streams
 }
@@ -263,9 +265,9 @@ fn millis(time: &Duration) -> i128 {
 
 /// Adds whole days to the time of day `at`, so that it follows `previous`, the time of the preceding line. `is_start`
 /// is true for the first line of a process.
-pub fn on_its_day(at: Duration, before: Duration, starts: bool) -> Duration {
-    let least = before.saturating_sub(if starts { SET_BACK } else { DAY / 2 });
-    let days = least.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
+pub fn on_its_day(at: Duration, previous: Duration, is_start: bool) -> Duration {
+    let earliest = previous.saturating_sub(if is_start { MAX_CLOCK_SETBACK } else { DAY / 2 });
+    let days = earliest.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
     at + DAY * days as u32
 }
 
@@ -282,9 +284,9 @@ pub fn days_later(spans: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32>
     let longest = spans.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
     let (start, end) = (longest.0 + DAY, longest.1 + DAY);
     let day = |(first, last): (Duration, Duration)| {
-        let apart =
+        let distance =
             |days: &u32| start.saturating_sub(last + DAY * *days).max((first + DAY * *days).saturating_sub(end));
-        [1, 2, 0].into_iter().min_by_key(apart).unwrap_or(1)
+        [1, 2, 0].into_iter().min_by_key(distance).unwrap_or(1)
     };
     let days: Vec<u32> = spans.into_iter().map(day).collect();
     let first = days.iter().copied().min().unwrap_or(0);
@@ -297,11 +299,11 @@ mod tests {
     use crate::effort::{takes_linear_time, work_time};
 
     fn read(lines: &str) -> Vec<Event> {
-        lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|why| panic!("{why}"))).collect()
+        lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|error| panic!("{error}"))).collect()
     }
 
     fn merged(streams: &[Vec<Event>]) -> Vec<(usize, usize)> {
-        by_cause(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>())
+        merge_causally(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>())
     }
 
     const FOLLOWER: &str = "\
@@ -328,22 +330,22 @@ mod tests {
     const ORDER: [usize; 18] = [1, 0, 1, 1, 1, 0, 0, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 0];
 
     /// Returns the stream of each merged line, and asserts that each stream keeps its own order.
-    fn whose(order: &[(usize, usize)]) -> Vec<usize> {
+    fn stream_ids(order: &[(usize, usize)]) -> Vec<usize> {
         let mut next = [0; 4];
-        for (stream, place) in order {
-            assert_eq!(next[*stream], *place, "{order:?}");
+        for (stream, position) in order {
+            assert_eq!(next[*stream], *position, "{order:?}");
             next[*stream] += 1;
         }
         order.iter().map(|(stream, _)| *stream).collect()
     }
 
     #[test]
-    fn a_cause_stands_before_its_effect_in_the_same_millisecond_whatever_the_clocks_say() {
-        let quiet = "12:00:01.000 node_3 t0  FOLLOWER  FAULT      pause 1 s";
+    fn causes_precede_effects_despite_clock_skew() {
+        let unrelated = "12:00:01.000 node_3 t0  FOLLOWER  FAULT      pause 1 s";
         for (follower, leader) in [("12:", "12:"), ("12:", "13:"), ("13:", "12:"), ("00:", "23:"), ("23:", "00:")] {
             let mut streams = vec![read(&FOLLOWER.replace("12:", follower)), read(&LEADER.replace("12:", leader))];
-            assert_eq!(whose(&merged(&streams)), ORDER, "{follower} {leader}");
-            streams.push(read(quiet));
+            assert_eq!(stream_ids(&merged(&streams)), ORDER, "{follower} {leader}");
+            streams.push(read(unrelated));
             assert_eq!(merged(&streams).len(), ORDER.len() + 1);
         }
         // One node starts long after the others.
@@ -354,22 +356,22 @@ mod tests {
         let days = [start(&["08:00", "22:00"]), start(&["21:00", "23:00"]), start(&["00:30"])];
         assert_eq!(merged(&days), [(0, 0), (1, 0), (0, 1), (1, 1), (2, 0)]);
         // Only the leader's clock is ahead, so the third node's line is placed by its own timestamp.
-        let order = merged(&[read(FOLLOWER), read(&LEADER.replace("12:", "13:")), read(quiet)]);
+        let order = merged(&[read(FOLLOWER), read(&LEADER.replace("12:", "13:")), read(unrelated)]);
         assert_eq!(order.iter().position(|(stream, _)| *stream == 2), Some(16));
         // A clock is set back by an hour, or passes midnight.
         let back = "12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
                     11:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2";
-        assert_eq!(merged(&[read(back), read(quiet)]), [(1, 0), (0, 0), (0, 1)]);
+        assert_eq!(merged(&[read(back), read(unrelated)]), [(1, 0), (0, 0), (0, 1)]);
         let night = back.replace("12:", "23:").replace("11:", "00:");
-        let morning = quiet.replace("12:", "00:");
+        let morning = unrelated.replace("12:", "00:");
         assert_eq!(merged(&[read(&morning), read(&night)]), [(1, 0), (0, 0), (1, 1)]);
     }
 
     #[test]
-    fn a_missing_cause_makes_nobody_wait() {
+    fn missing_cause_does_not_block() {
         let alone = "12:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
                      12:00:06.000 node_1 t1  LEADER    COMMIT     9@1 \"x\"";
-        assert_eq!(whose(&merged(&[read(FOLLOWER), read(alone)])), [0, 0, 0, 0, 0, 0, 0, 1, 1]);
+        assert_eq!(stream_ids(&merged(&[read(FOLLOWER), read(alone)])), [0, 0, 0, 0, 0, 0, 0, 1, 1]);
         assert_eq!(merged(&[]), []);
         assert_eq!(merged(&[vec![], read(alone)]), [(1, 0), (1, 1)]);
     }
@@ -392,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_wait_in_a_circle_come_to_an_end() {
+    fn dependency_cycle_terminates() {
         let one = "12:00:00.000 node_1 t1  LEADER    REPLICATED 1@1 on node_2: 2 of 3\n\
                    12:00:00.000 node_1 t1  LEADER    APPEND     1@1 \"x\" from client";
         let two = "12:00:00.000 node_2 t1  FOLLOWER  APPEND     1@1 \"x\" from leader node_1";
@@ -401,7 +403,7 @@ mod tests {
 
     /// The time must not depend on the size of the log indexes.
     #[test]
-    fn the_time_grows_with_the_lines() {
+    fn merge_takes_linear_time() {
         takes_linear_time(|size| {
             let count = 200 * size as u64;
             let line = |index: u64, start: &str, end: &str| {

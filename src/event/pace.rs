@@ -8,26 +8,26 @@ const ENTRIES_PER_SECOND: u64 = 100;
 /// A token bucket. Each individually logged entry costs one token. Interactive use never empties it.
 #[derive(Clone, Debug)]
 pub struct Pace {
-    allowance: u64,
-    filled: Duration,
+    tokens: u64,
+    last_refill: Duration,
 }
 
 impl Pace {
     pub fn new(now: Duration) -> Pace {
-        Pace { allowance: ENTRIES_PER_SECOND, filled: now }
+        Pace { tokens: ENTRIES_PER_SECOND, last_refill: now }
     }
 
     /// Consumes `count` tokens if available. Returns `false` if the entries must be logged as one span instead.
     pub fn one_by_one(&mut self, now: Duration, count: u64) -> bool {
         let interval = Duration::from_secs(1) / ENTRIES_PER_SECOND as u32;
-        let earned = (now.saturating_sub(self.filled).as_nanos() / interval.as_nanos()) as u64;
+        let earned = (now.saturating_sub(self.last_refill).as_nanos() / interval.as_nanos()) as u64;
         if earned > 0 {
-            self.allowance = ENTRIES_PER_SECOND.min(self.allowance.saturating_add(earned));
-            self.filled = now;
+            self.tokens = ENTRIES_PER_SECOND.min(self.tokens.saturating_add(earned));
+            self.last_refill = now;
         }
-        let enough = count <= self.allowance;
+        let enough = count <= self.tokens;
         if enough {
-            self.allowance -= count;
+            self.tokens -= count;
         }
         enough
     }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shows_spans_only_when_pressed() {
+    fn uses_spans_only_under_load() {
         let mut pace = Pace::new(Duration::ZERO);
         assert!(pace.one_by_one(Duration::ZERO, 60));
         assert!(!pace.one_by_one(Duration::ZERO, 60));

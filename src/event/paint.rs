@@ -11,8 +11,8 @@ pub const RESET: &str = "\x1b[0m";
 const DIM: &str = "\x1b[2m";
 
 /// Returns whether the environment disables colours, with `NO_COLOR` or `TERM=dumb`.
-pub fn unwanted(variable: impl Fn(&str) -> Option<String>) -> bool {
-    variable("NO_COLOR").is_some_and(|value| !value.is_empty()) || variable("TERM").is_some_and(|term| term == "dumb")
+pub fn unwanted(env_var: impl Fn(&str) -> Option<String>) -> bool {
+    env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
 }
 
 /// Returns the colour code of a role. Followers have none, because they print most of the lines.
@@ -39,8 +39,8 @@ pub fn of_fact(fact: &Fact) -> Option<&'static str> {
 /// Appends a coloured line, its dimmed mark, and a newline. Colour codes surround the text and never interrupt it, so
 /// `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
-    let whole = line.trim_end_matches('\n');
-    let (line, mark) = Mark::split(whole).map_or((whole, None), |(line, mark)| (line, Some(mark)));
+    let trimmed = line.trim_end_matches('\n');
+    let (line, mark) = Mark::split(trimmed).map_or((trimmed, None), |(line, mark)| (line, Some(mark)));
     push_parts(out, event, line, mark);
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_stand_around_a_line_and_never_inside_it() {
+    fn colour_codes_surround_the_line() {
         for line in [
             "12:00:00.000 node_2 t2  LEADER    STATE      candidate -> leader: 2 of 3 votes",
             "12:00:00.000 node_2 t2  LEADER    HEARTBEAT  sent to node_1, node_3",
@@ -93,8 +93,9 @@ mod tests {
 
     #[test]
     fn a_dumb_terminal_gets_no_colours() {
-        let of = |name: &'static str, value: &'static str| unwanted(move |asked| (asked == name).then(|| value.into()));
-        assert!(of("TERM", "dumb") && of("NO_COLOR", "1"));
-        assert!(!of("TERM", "xterm") && !of("NO_COLOR", ""));
+        let is_disabled =
+            |name: &'static str, value: &'static str| unwanted(move |key| (key == name).then(|| value.into()));
+        assert!(is_disabled("TERM", "dumb") && is_disabled("NO_COLOR", "1"));
+        assert!(!is_disabled("TERM", "xterm") && !is_disabled("NO_COLOR", ""));
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::form::{Part, literal, put, take};
+use super::template::{Part, literal, put, take};
 use crate::types::{EntryId, NodeId, Term};
 
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
@@ -134,9 +134,9 @@ reasons! {
 
 impl From<String> for Reason {
     /// Parses a reason. Text that matches no other variant exactly becomes [`Reason::Other`].
-    fn from(words: String) -> Reason {
-        let reason = read(&words).filter(|reason| reason.to_string() == words);
-        reason.unwrap_or(Reason::Other(words))
+    fn from(text: String) -> Reason {
+        let reason = read(&text).filter(|reason| reason.to_string() == text);
+        reason.unwrap_or(Reason::Other(text))
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_row_of_the_table_is_read_back_from_its_words() {
+    fn every_reason_round_trips() {
         let (node, entry, quiet) = (NodeId(2), EntryId::new(5, 3), Duration::from_millis(7_041));
         let (votes, size, term) = (2, 3, 4);
         let rows = [

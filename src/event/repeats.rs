@@ -4,75 +4,77 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long an error is suppressed after it is first logged. The interval doubles each time it is logged again.
-const FIRST_PAUSE: Duration = Duration::from_secs(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(600);
+const INITIAL_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_INTERVAL: Duration = Duration::from_secs(600);
 /// The maximum number of distinct errors to track. The least recently logged one is evicted.
-const MAX_COMPLAINTS: usize = 64;
+const MAX_TRACKED_ERRORS: usize = 64;
 
 /// The rate limit state of one error.
 #[derive(Clone, Debug, Default)]
-struct Repeats {
+struct ErrorState {
     /// The most recent message.
     text: String,
     /// When the error was last logged, and how long it is suppressed after that.
-    logged: Option<(Duration, Duration)>,
+    last_logged: Option<(Duration, Duration)>,
     /// The number of occurrences since it was last logged.
-    times: u64,
+    count: u64,
 }
 
-impl Repeats {
+impl ErrorState {
     /// If the error is due to be logged, starts a new interval and returns the occurrences since it was last logged.
-    fn due(&mut self, now: Duration) -> Option<u64> {
-        let pause = match self.logged {
-            _ if self.times == 0 => return None,
-            None => FIRST_PAUSE,
-            Some((at, pause)) if now < at + pause => return None,
+    fn take_if_due(&mut self, now: Duration) -> Option<u64> {
+        let interval = match self.last_logged {
+            _ if self.count == 0 => return None,
+            None => INITIAL_INTERVAL,
+            Some((at, interval)) if now < at + interval => return None,
             // Reset the backoff after a long quiet period.
-            Some((at, pause)) if now >= at + pause + LONGEST_PAUSE => FIRST_PAUSE,
-            Some((_, pause)) => (2 * pause).min(LONGEST_PAUSE),
+            Some((at, interval)) if now >= at + interval + MAX_INTERVAL => INITIAL_INTERVAL,
+            Some((_, interval)) => (2 * interval).min(MAX_INTERVAL),
         };
-        self.logged = Some((now, pause));
-        Some(std::mem::take(&mut self.times))
+        self.last_logged = Some((now, interval));
+        Some(std::mem::take(&mut self.count))
     }
 
-    fn summary(&self, times: u64) -> String {
-        let times = if times == 1 { "once more".to_owned() } else { format!("{times} times") };
-        format!("{} ({times} since this was logged last)", self.text)
+    fn summary(&self, count: u64) -> String {
+        let count = if count == 1 { "once more".to_owned() } else { format!("{count} times") };
+        format!("{} ({count} since this was logged last)", self.text)
     }
 }
 
 /// A rate limiter for error messages ("complaints"). Each error has a key that identifies its source and subject.
 #[derive(Clone, Debug, Default)]
 pub struct Complaints {
-    known: BTreeMap<String, Repeats>,
+    tracked: BTreeMap<String, ErrorState>,
 }
 
 impl Complaints {
     /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
-    pub fn say(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
-        if self.known.len() >= MAX_COMPLAINTS && !self.known.contains_key(key) {
-            let oldest = self.known.iter().min_by_key(|(_, known)| known.logged).map(|(key, _)| key.clone());
-            oldest.map(|key| self.known.remove(&key));
+    pub fn report(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
+        if self.tracked.len() >= MAX_TRACKED_ERRORS && !self.tracked.contains_key(key) {
+            let oldest = self.tracked.iter().min_by_key(|(_, tracked)| tracked.last_logged).map(|(key, _)| key.clone());
+            oldest.map(|key| self.tracked.remove(&key));
         }
-        let known = self.known.entry(key.to_owned()).or_default();
-        known.times += 1;
-        text.clone_into(&mut known.text);
-        match known.due(now)? {
+        let tracked = self.tracked.entry(key.to_owned()).or_default();
+        tracked.count += 1;
+        text.clone_into(&mut tracked.text);
+        match tracked.take_if_due(now)? {
             1 => Some(text.to_owned()),
-            times => Some(format!("{text} ({times} times since this was logged last)")),
+            count => Some(format!("{text} ({count} times since this was logged last)")),
         }
     }
 
     /// Returns a summary of each suppressed error whose interval has elapsed.
     pub fn overdue(&mut self, now: Duration) -> impl Iterator<Item = String> {
-        self.known.values_mut().filter_map(move |known| known.due(now).map(|times| known.summary(times)))
+        self.tracked
+            .values_mut()
+            .filter_map(move |tracked| tracked.take_if_due(now).map(|count| tracked.summary(count)))
     }
 
     /// Returns a summary of each suppressed error, without waiting for its interval to elapse.
     pub fn flush(&mut self) -> impl Iterator<Item = String> {
-        self.known.values_mut().filter(|known| known.times > 0).map(|known| {
-            let times = std::mem::take(&mut known.times);
-            known.summary(times)
+        self.tracked.values_mut().filter(|tracked| tracked.count > 0).map(|tracked| {
+            let count = std::mem::take(&mut tracked.count);
+            tracked.summary(count)
         })
     }
 }
@@ -83,10 +85,10 @@ mod tests {
 
     #[test]
     fn logged_once_then_at_growing_intervals_with_a_count() {
-        let mut repeats = Repeats::default();
+        let mut repeats = ErrorState::default();
         let mut once_more = |seconds| {
-            repeats.times += 1;
-            repeats.due(Duration::from_secs(seconds))
+            repeats.count += 1;
+            repeats.take_if_due(Duration::from_secs(seconds))
         };
         let logged: Vec<_> = (0..3600).filter_map(|s| once_more(s).map(|count| (s, count))).collect();
         let expected = [(0, 1), (10, 10), (30, 20), (70, 40), (150, 80), (310, 160), (630, 320), (1230, 600)];
@@ -98,9 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn each_complaint_has_its_own_pauses_and_few_are_remembered() {
+    fn errors_are_limited_separately_and_old_ones_are_evicted() {
         let mut complaints = Complaints::default();
-        let mut say = |seconds, key: &str| complaints.say(Duration::from_secs(seconds), key, "x");
+        let mut say = |seconds, key: &str| complaints.report(Duration::from_secs(seconds), key, "x");
         assert_eq!(say(0, "a").as_deref(), Some("x"));
         assert_eq!(say(9, "a"), None);
         assert_eq!(say(9, "b").as_deref(), Some("x"));
@@ -109,20 +111,20 @@ mod tests {
             assert!(say(number, &number.to_string()).is_some());
         }
         assert_eq!(say(1000, "b").as_deref(), Some("x"), "it was forgotten");
-        assert_eq!(complaints.known.len(), MAX_COMPLAINTS);
+        assert_eq!(complaints.tracked.len(), MAX_TRACKED_ERRORS);
     }
 
     #[test]
-    fn the_last_ones_are_counted_too() {
+    fn suppressed_errors_are_reported_later() {
         let mut complaints = Complaints::default();
         for (seconds, text, logged) in [(0, "x 1", true), (1, "x 2", false), (2, "x 3", false)] {
-            assert_eq!(complaints.say(Duration::from_secs(seconds), "x", text).is_some(), logged);
+            assert_eq!(complaints.report(Duration::from_secs(seconds), "x", text).is_some(), logged);
         }
         let mut overdue = |seconds| complaints.overdue(Duration::from_secs(seconds)).collect::<Vec<_>>();
         assert!(overdue(9).is_empty());
         assert_eq!(overdue(10), ["x 3 (2 times since this was logged last)"]);
         assert!(overdue(1000).is_empty(), "nothing came since");
-        assert_eq!(complaints.say(Duration::from_secs(11), "x", "x 4"), None);
+        assert_eq!(complaints.report(Duration::from_secs(11), "x", "x 4"), None);
         let overdue: Vec<_> = complaints.overdue(Duration::from_secs(30)).collect();
         assert_eq!(overdue, ["x 4 (once more since this was logged last)"]);
     }

@@ -26,7 +26,7 @@ impl StartSettings {
 impl fmt::Display for StartSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StartSettings::Other(words) => f.write_str(words),
+            StartSettings::Other(text) => f.write_str(text),
             StartSettings::Known { election_timeout: (low, high), heartbeat_interval, pre_vote, faults } => {
                 let (timeout, heartbeat) = (times(&[*low, *high]), times(&[*heartbeat_interval]));
                 let pre_vote = if *pre_vote { "" } else { ", pre-vote off" };
@@ -38,29 +38,29 @@ impl fmt::Display for StartSettings {
 }
 
 /// Formats durations as `6-10 s`, or as `150-300 ms` unless all are whole seconds.
-fn times(all: &[Duration]) -> String {
-    let in_seconds = all.iter().all(|time| time.as_millis().is_multiple_of(1000));
+fn times(durations: &[Duration]) -> String {
+    let in_seconds = durations.iter().all(|time| time.as_millis().is_multiple_of(1000));
     let (unit, name) = if in_seconds { (1000, "s") } else { (1, "ms") };
-    let numbers: Vec<String> = all.iter().map(|time| (time.as_millis() / unit).to_string()).collect();
+    let numbers: Vec<String> = durations.iter().map(|time| (time.as_millis() / unit).to_string()).collect();
     format!("{} {name}", numbers.join("-"))
 }
 
 impl From<String> for StartSettings {
-    fn from(words: String) -> StartSettings {
-        let settings = read_settings(&words).filter(|settings| settings.to_string() == words);
-        settings.unwrap_or(StartSettings::Other(words))
+    fn from(text: String) -> StartSettings {
+        let settings = parse_settings(&text).filter(|settings| settings.to_string() == text);
+        settings.unwrap_or(StartSettings::Other(text))
     }
 }
 
-fn read_settings(words: &str) -> Option<StartSettings> {
-    let mut parts = words.split(", ");
+fn parse_settings(text: &str) -> Option<StartSettings> {
+    let mut parts = text.split(", ");
     let unit = |unit: &str| Some(Duration::from_millis(if unit == "s" { 1000 } else { 1 }));
     let time = |text: &str, unit: Duration| unit.checked_mul(text.parse().ok()?);
-    let (range, of) = parts.next()?.strip_prefix("election timeout ")?.split_once(' ')?;
+    let (range, suffix) = parts.next()?.strip_prefix("election timeout ")?.split_once(' ')?;
     let (low, high) = range.split_once('-')?;
-    let election_timeout = (time(low, unit(of)?)?, time(high, unit(of)?)?);
-    let (beat, of) = parts.next()?.strip_prefix("heartbeat every ")?.split_once(' ')?;
-    let heartbeat_interval = time(beat, unit(of)?)?;
+    let election_timeout = (time(low, unit(suffix)?)?, time(high, unit(suffix)?)?);
+    let (heartbeat, suffix) = parts.next()?.strip_prefix("heartbeat every ")?.split_once(' ')?;
+    let heartbeat_interval = time(heartbeat, unit(suffix)?)?;
     let rest: Vec<&str> = parts.collect();
     let (pre_vote, faults) = (!rest.contains(&"pre-vote off"), rest.contains(&"faults on"));
     Some(StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults })
@@ -71,12 +71,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_read_back_from_their_words() {
-        let known = |low, high, beat, pre_vote, faults| {
-            let [low, high, heartbeat_interval] = [low, high, beat].map(Duration::from_millis);
+    fn settings_round_trip() {
+        let known = |low, high, heartbeat, pre_vote, faults| {
+            let [low, high, heartbeat_interval] = [low, high, heartbeat].map(Duration::from_millis);
             StartSettings::Known { election_timeout: (low, high), heartbeat_interval, pre_vote, faults }
         };
-        for (settings, words) in [
+        for (settings, text) in [
             (known(6000, 10_000, 2000, true, false), "election timeout 6-10 s, heartbeat every 2 s"),
             (
                 known(150, 300, 50, false, true),
@@ -84,8 +84,8 @@ mod tests {
             ),
             (known(1000, 1500, 1000, true, true), "election timeout 1000-1500 ms, heartbeat every 1 s, faults on"),
         ] {
-            assert_eq!(settings.to_string(), words);
-            assert_eq!(StartSettings::from(words.to_owned()), settings);
+            assert_eq!(settings.to_string(), text);
+            assert_eq!(StartSettings::from(text.to_owned()), settings);
         }
         for other in ["", "x", "election timeout 6-10 s", "election timeout 6-10 s, heartbeat every 2 s, pre-vo"] {
             assert_eq!(StartSettings::from(other.to_owned()), StartSettings::Other(other.to_owned()));

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::form::{Part, literal, one_of, string, take};
+use super::template::{Part, literal, one_of, string, take};
 use crate::text::quote;
 use crate::types::{Command, DiskId, Entry, EntryId, Index, NodeId, WriteKind};
 
 /// The longest string that a log line shows in full, in bytes.
 pub const MAX_SHOWN_BYTES: usize = 256;
 /// The number of leading characters shown of a longer string.
-const SHOWN_START_CHARS: usize = 64;
+const PREFIX_CHARS: usize = 64;
 
 /// The text of an entry, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl EntryText {
             Command::Noop | Command::Names(_) => EntryText::Noop,
             Command::Append { text, .. } if text.len() <= MAX_SHOWN_BYTES => EntryText::Text(Arc::clone(text)),
             Command::Append { text, .. } => {
-                EntryText::Long { start: text.chars().take(SHOWN_START_CHARS).collect(), bytes: text.len() }
+                EntryText::Long { start: text.chars().take(PREFIX_CHARS).collect(), bytes: text.len() }
             }
             Command::Write { write, .. } if write.bytes() > MAX_SHOWN_BYTES => EntryText::LongWrite {
                 kind: write.kind,
@@ -69,8 +69,9 @@ impl Span {
     /// the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, sum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
-        let in_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        Span { first: first.id, last: last.id, opening, closing, sum: (!in_full).then_some(sum) }
+        let is_complete =
+            first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
+        Span { first: first.id, last: last.id, opening, closing, sum: (!is_complete).then_some(sum) }
     }
 }
 
@@ -84,8 +85,8 @@ impl Part for (EntryId, EntryId) {
     fn take(text: &mut &str) -> Option<(EntryId, EntryId)> {
         let first = EntryId::take(text)?;
         let last = if literal(text, "..").is_some() { EntryId::take(text)? } else { first };
-        let follows = first == last || (first.index < last.index && first.term <= last.term);
-        follows.then_some((first, last))
+        let is_ordered = first == last || (first.index < last.index && first.term <= last.term);
+        is_ordered.then_some((first, last))
     }
 }
 
@@ -109,7 +110,7 @@ impl Part for EntryText {
     }
 
     fn take(text: &mut &str) -> Option<EntryText> {
-        let whole = *text;
+        let input = *text;
         if literal(text, "no-op").is_some() {
             return Some(EntryText::Noop);
         }
@@ -136,7 +137,7 @@ impl Part for EntryText {
             take!(text (): bytes " bytes");
             return Some(EntryText::Long { start: start.into_owned(), bytes });
         }
-        Some(EntryText::Words(whole[..whole.len() - text.len()].to_owned()))
+        Some(EntryText::Words(input[..input.len() - text.len()].to_owned()))
     }
 }
 

@@ -23,10 +23,10 @@ impl LineWriter {
 
     /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
-        let LineWriter { colors, marker, columns: (known, columns), line } = self;
+        let LineWriter { colors, marker, columns: (cached_key, columns), line } = self;
         let key = (event.at.as_millis(), event.term, event.role, event.fact.topic());
         // Writing to a String cannot fail.
-        if known.replace(key) != Some(key) {
+        if cached_key.replace(key) != Some(key) {
             columns.clear();
             let _ = write!(columns, "{}", event.columns());
         }

@@ -13,32 +13,35 @@
 use std::borrow::Borrow;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use super::{Head, HttpError, refused};
+use super::{Head, HttpError, reject};
 use crate::text::shorten;
 
 /// Checks the Host and Origin headers. `names` are the server's host names besides localhost, and `help` is the hint in
 /// the error for an unknown host.
 pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
-    if !is_for(head, names) {
+    if !has_allowed_host(head, names) {
         let host = shorten(&head.host);
-        return refused(421, format!("unknown host name {host} in the Host header; help: {help}"));
+        return reject(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
     // Behind a TLS proxy the page has https; the host and its port are the same.
-    let own = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
-    match head.all("origin").find(|origin| !own.iter().any(|own| own.eq_ignore_ascii_case(origin))) {
+    let allowed = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
+    match head
+        .header_values("origin")
+        .find(|origin| !allowed.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin)))
+    {
         None => Ok(()),
-        Some(origin) => refused(
+        Some(origin) => reject(
             403,
             format!(
                 "requests from Origin {} are not allowed, expected {}; help: a proxy must forward the Host header",
                 shorten(origin),
-                own[0]
+                allowed[0]
             ),
         ),
     }
 }
 
-fn is_for(head: &Head, names: &[impl Borrow<str>]) -> bool {
+fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
     let (name, port) = match head.host.rsplit_once(':') {
         // The colons in `[::1]` do not separate a port.
         Some((name, port)) if !port.ends_with(']') => (name, port),
@@ -46,7 +49,8 @@ fn is_for(head: &Head, names: &[impl Borrow<str>]) -> bool {
     };
     let v6 = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let is_address = v6.map_or(name.parse::<Ipv4Addr>().is_ok(), |name| name.parse::<Ipv6Addr>().is_ok());
-    let is_known = || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|own| own.eq_ignore_ascii_case(name));
+    let is_known =
+        || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|known| known.eq_ignore_ascii_case(name));
     // Host is optional in HTTP/1.0, which no browser uses.
     (head.old && head.host.is_empty())
         || (port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit()) && (is_address || is_known()))
@@ -54,13 +58,13 @@ fn is_for(head: &Head, names: &[impl Borrow<str>]) -> bool {
 
 /// Rejects a request whose media type is not `expected`.
 pub fn check_content_type(head: &Head, expected: &str) -> Result<(), HttpError> {
-    let given = head.one("content-type")?;
-    let kind = given.map(|given| given.split(';').next().unwrap_or_default().trim());
-    match kind {
-        Some(kind) if kind.eq_ignore_ascii_case(expected) => Ok(()),
+    let header = head.single_header("content-type")?;
+    let media_type = header.map(|header| header.split(';').next().unwrap_or_default().trim());
+    match media_type {
+        Some(media_type) if media_type.eq_ignore_ascii_case(expected) => Ok(()),
         _ => {
-            let got = given.map_or("none".to_string(), shorten);
-            refused(415, format!("Content-Type: expected {expected}, got {got} (curl -H 'Content-Type: {expected}')"))
+            let got = header.map_or("none".to_string(), shorten);
+            reject(415, format!("Content-Type: expected {expected}, got {got} (curl -H 'Content-Type: {expected}')"))
         }
     }
 }
@@ -71,10 +75,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_an_address_or_a_known_name_and_an_origin_is_that_host() {
+    fn host_must_be_known_and_origin_must_match_it() {
         let status = |request: String| {
-            let head = parse_head(request.as_bytes()).unwrap_or_else(|refusal| panic!("{request}: {refusal:?}"));
-            check(&head, &["node_1", "Lab.example"], "").err().map(|refusal| refusal.status)
+            let head = parse_head(request.as_bytes()).unwrap_or_else(|error| panic!("{request}: {error:?}"));
+            check(&head, &["node_1", "Lab.example"], "").err().map(|error| error.status)
         };
         for (host, origin, expected) in [
             ("localhost:8080", "http://localhost:8080", None),

@@ -23,7 +23,7 @@ pub mod xml_rpc;
 /// none is idle and none closes soon, the client gets a 503.
 pub const MAX_CONNECTIONS: usize = 128;
 /// How long a new connection waits for a free slot. The timer restarts whenever another connection gets one.
-const CROWD_PATIENCE: Duration = Duration::from_secs(2);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;
 /// The maximum size of a request head (request line and headers), in bytes. A larger one gets a 431.
@@ -35,7 +35,7 @@ pub const MAX_BODY: usize = 1024 * 1024;
 /// The maximum length of a chunk-size line or trailer, in bytes.
 const MAX_CHUNK_LINE: usize = 256;
 /// The maximum total length of the chunk-size lines and trailers in one body.
-const MAX_CHUNK_LINES: usize = 64 * 1024;
+const MAX_CHUNK_OVERHEAD: usize = 64 * 1024;
 
 /// How long a connection may be idle between requests before it is closed without a response.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,16 +46,16 @@ pub const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for writing a response. If the client reads more slowly, the connection is closed.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay after a failed accept, for example when the process is out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-const STACK: usize = 512 * 1024;
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+const STACK_SIZE: usize = 512 * 1024;
 
 /// The recognized methods (RFC 9110, RFC 5789). A resource may reject them with a 405; any other method gets a 501.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH"];
 
 /// The error kinds of a read timeout, which differ between platforms.
-const TIMED_OUT: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
-const LATE: &str = "timed out reading the request body";
-const BARE: &str = "a line must end with CR LF, found only one of them";
+const TIMEOUT_KINDS: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
+const BODY_TIMEOUT_ERROR: &str = "timed out reading the request body";
+const LINE_ENDING_ERROR: &str = "a line must end with CR LF, found only one of them";
 
 /// A parsed request head: the request line and the headers.
 #[derive(Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub struct Head {
     /// True for HTTP/1.0, where Host is optional and the connection closes unless the client requests keep-alive.
     pub old: bool,
     /// True if the client waits for `100 Continue` before it sends the body.
-    waits: bool,
+    expects_continue: bool,
     /// The headers, with lowercase names and trimmed values.
     fields: Vec<(String, String)>,
     framing: Framing,
@@ -107,39 +107,39 @@ pub trait Service {
     /// Checks a request before its body is read. An `Err` is sent as the response.
     fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;
     /// Handles an admitted request.
-    fn answer(&self, head: &Head, body: Vec<u8>, room: Self::Admitted) -> Response;
+    fn answer(&self, head: &Head, body: Vec<u8>, guard: Self::Admitted) -> Response;
     /// Builds the response for a request that the server has rejected.
-    fn refuse(&self, refusal: &HttpError) -> Response;
+    fn refuse(&self, error: &HttpError) -> Response;
 }
 
 impl Head {
     /// Returns all values of a header, in order. `name` must be lowercase.
-    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.fields.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
+    pub fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.fields.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of a header that may appear at most once, or an error if it is repeated.
-    pub fn one<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
-        let mut values = self.all(name);
+    pub fn single_header<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
+        let mut values = self.header_values(name);
         let first = values.next();
         match values.next() {
             None => Ok(first),
-            Some(_) => bad(format!("duplicate header {name}")),
+            Some(_) => bad_request(format!("duplicate header {name}")),
         }
     }
 
     /// Returns true if the header's comma-separated list contains `token`.
-    fn lists(&self, name: &str, token: &str) -> bool {
-        self.all(name).flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(token))
+    fn has_token(&self, name: &str, token: &str) -> bool {
+        self.header_values(name).flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(token))
     }
 
-    fn closes(&self) -> bool {
-        self.lists("connection", "close") || (self.old && !self.keeps_alive())
+    fn wants_close(&self) -> bool {
+        self.has_token("connection", "close") || (self.old && !self.wants_keep_alive())
     }
 
     /// Returns true if an HTTP/1.0 client requests keep-alive, which the response must then confirm.
-    fn keeps_alive(&self) -> bool {
-        self.old && self.lists("connection", "keep-alive")
+    fn wants_keep_alive(&self) -> bool {
+        self.old && self.has_token("connection", "keep-alive")
     }
 
     /// Returns an upper bound on the size of the body.
@@ -168,7 +168,7 @@ impl Response {
     }
 
     fn encode(&self, without_body: bool, close: bool) -> Vec<u8> {
-        let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_words(self.status), date::now());
+        let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
         for (name, value) in &self.fields {
             // Replace line breaks and other unprintable characters with spaces, to prevent header injection.
             let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
@@ -186,24 +186,24 @@ impl Response {
     }
 }
 
-fn refused<T, E: From<HttpError>>(status: u16, why: impl Into<String>) -> Result<T, E> {
-    Err(HttpError { status, why: why.into() }.into())
+fn reject<T, E: From<HttpError>>(status: u16, reason: impl Into<String>) -> Result<T, E> {
+    Err(HttpError { status, why: reason.into() }.into())
 }
 
-fn bad<T, E: From<HttpError>>(why: impl Into<String>) -> Result<T, E> {
-    refused(400, why)
+fn bad_request<T, E: From<HttpError>>(reason: impl Into<String>) -> Result<T, E> {
+    reject(400, reason)
 }
 
-const REASONS: &str = "200 OK,204 No Content,400 Bad Request,403 Forbidden,404 Not Found,405 Method Not Allowed,\
+const STATUS_TEXTS: &str = "200 OK,204 No Content,400 Bad Request,403 Forbidden,404 Not Found,405 Method Not Allowed,\
     408 Request Timeout,409 Conflict,411 Length Required,413 Content Too Large,414 URI Too Long,\
     415 Unsupported Media Type,417 Expectation Failed,421 Misdirected Request,431 Request Header Fields Too Large,\
     500 Internal Server Error,501 Not Implemented,503 Service Unavailable,505 HTTP Version Not Supported,\
     507 Insufficient Storage";
 
 /// Returns a status code with its reason phrase, such as `404 Not Found`.
-fn status_words(status: u16) -> String {
+fn status_text(status: u16) -> String {
     let number = status.to_string();
-    REASONS.split(',').find(|reason| reason.starts_with(&number)).map_or(number, str::to_string)
+    STATUS_TEXTS.split(',').find(|reason| reason.starts_with(&number)).map_or(number, str::to_string)
 }
 
 /// Returns true if `text` is a token: letters, digits and ``!#$%&'*+-.^_`|~`` (RFC 9110 §5.6.2).
@@ -221,26 +221,35 @@ pub fn begins(bytes: &[u8]) -> bool {
 /// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    let (method, target, old) = parse_request_line(lines.next().unwrap_or_default())?;
+    let (method, target, is_http_10) = parse_request_line(lines.next().unwrap_or_default())?;
     let mut fields = Vec::new();
     for line in lines.take_while(|line| !line.is_empty()) {
         if fields.len() == MAX_FIELDS {
-            return refused(431, format!("expected at most {MAX_FIELDS} header fields, got more"));
+            return reject(431, format!("expected at most {MAX_FIELDS} header fields, got more"));
         }
         fields.push(parse_field(line)?);
     }
     let (path, framing) = (target, Framing::Length(0));
-    let mut head = Head { method, path, query: None, host: String::new(), old, waits: false, fields, framing };
+    let mut head = Head {
+        method,
+        path,
+        query: None,
+        host: String::new(),
+        old: is_http_10,
+        expects_continue: false,
+        fields,
+        framing,
+    };
     head.framing = body_framing(&head)?;
-    head.host = match head.one("host")? {
+    head.host = match head.single_header("host")? {
         Some(host) => host.to_string(),
         None if head.old => String::new(),
-        None => return bad("missing Host header"),
+        None => return bad_request("missing Host header"),
     };
-    head.waits = match head.one("expect")? {
+    head.expects_continue = match head.single_header("expect")? {
         None => false,
-        Some(value) if value.eq_ignore_ascii_case("100-continue") => !old,
-        Some(_) => return refused(417, "Expect: expected 100-continue"),
+        Some(value) if value.eq_ignore_ascii_case("100-continue") => !is_http_10,
+        Some(_) => return reject(417, "Expect: expected 100-continue"),
     };
     resolve_target(&mut head)?;
     Ok(head)
@@ -250,45 +259,45 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
 fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> {
     const EXPECTED: &str = "expected a request line like GET /keys HTTP/1.1";
     if line.len() > MAX_REQUEST_LINE {
-        return refused(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
+        return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
     }
     let parts: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-    let [method, target, version] = parts[..] else { return bad(EXPECTED) };
+    let [method, target, version] = parts[..] else { return bad_request(EXPECTED) };
     if !target.is_ascii() {
-        return bad("the URL has a non-ASCII character; percent-encode it, like %C3%A9 for é");
+        return bad_request("the URL has a non-ASCII character; percent-encode it, like %C3%A9 for é");
     }
     if !is_token(method) || target.is_empty() || !target.iter().all(u8::is_ascii_graphic) {
-        return bad(EXPECTED);
+        return bad_request(EXPECTED);
     }
-    let old = match version {
+    let is_http_10 = match version {
         b"HTTP/1.0" => true,
         [b'H', b'T', b'T', b'P', b'/', b'1', b'.', b'1'..=b'9'] => false,
         [b'H', b'T', b'T', b'P', b'/', b'0'..=b'9', b'.', b'0'..=b'9'] => {
-            return refused(505, format!("expected HTTP/1.1, got {}", String::from_utf8_lossy(version)));
+            return reject(505, format!("expected HTTP/1.1, got {}", String::from_utf8_lossy(version)));
         }
-        _ => return bad(EXPECTED),
+        _ => return bad_request(EXPECTED),
     };
     let [method, target] = [method, target].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
     if !METHODS.contains(&method.as_str()) {
-        return refused(501, format!("expected GET, HEAD or POST, got {}", shorten(&method)));
+        return reject(501, format!("expected GET, HEAD or POST, got {}", shorten(&method)));
     }
-    Ok((method, target, old))
+    Ok((method, target, is_http_10))
 }
 
 /// Parses a header line, `name: value`.
 fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
     if matches!(line.first(), Some(b' ' | b'\t')) {
-        return bad("folded header lines are not supported");
+        return bad_request("folded header lines are not supported");
     }
     let Some(colon) = line.iter().position(|byte| *byte == b':') else {
-        return bad("expected a header like Name: value, found no colon");
+        return bad_request("expected a header like Name: value, found no colon");
     };
     let (name, value) = (&line[..colon], &line[colon + 1..]);
     if !is_token(name) {
-        return bad("expected a header name of letters, digits and -, directly followed by a colon");
+        return bad_request("expected a header name of letters, digits and -, directly followed by a colon");
     }
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
-        return bad("control character in a header");
+        return bad_request("control character in a header");
     }
     // Non-ASCII bytes are opaque (RFC 9110 §5.5), so a lossy conversion is fine.
     let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));
@@ -297,21 +306,21 @@ fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
 
 /// Determines how the body is delimited. Rejects ambiguous framing, which would allow request smuggling.
 fn body_framing(head: &Head) -> Result<Framing, HttpError> {
-    let length = head.one("content-length")?;
-    match (head.one("transfer-encoding")?, length) {
-        (Some(_), Some(_)) => bad("expected Content-Length or Transfer-Encoding, got both"),
-        (Some(_), None) if head.old => bad("expected no Transfer-Encoding in HTTP/1.0"),
+    let length = head.single_header("content-length")?;
+    match (head.single_header("transfer-encoding")?, length) {
+        (Some(_), Some(_)) => bad_request("expected Content-Length or Transfer-Encoding, got both"),
+        (Some(_), None) if head.old => bad_request("expected no Transfer-Encoding in HTTP/1.0"),
         (Some(coding), None) if coding.eq_ignore_ascii_case("chunked") => Ok(Framing::Chunked),
-        (Some(coding), None) => refused(501, format!("Transfer-Encoding: expected chunked, got {}", shorten(coding))),
+        (Some(coding), None) => reject(501, format!("Transfer-Encoding: expected chunked, got {}", shorten(coding))),
         (None, Some(length)) => {
-            let digits = !length.is_empty() && length.bytes().all(|byte| byte.is_ascii_digit());
+            let is_decimal = !length.is_empty() && length.bytes().all(|byte| byte.is_ascii_digit());
             match length.parse() {
-                _ if !digits => bad("Content-Length: expected decimal digits"),
+                _ if !is_decimal => bad_request("Content-Length: expected decimal digits"),
                 Ok(length) if length <= MAX_BODY => Ok(Framing::Length(length)),
-                _ => refused(413, format!("expected a body of at most {MAX_BODY} bytes")),
+                _ => reject(413, format!("expected a body of at most {MAX_BODY} bytes")),
             }
         }
-        (None, None) if head.method == "POST" => refused(411, "a POST needs a body and a Content-Length header"),
+        (None, None) if head.method == "POST" => reject(411, "a POST needs a body and a Content-Length header"),
         (None, None) => Ok(Framing::Length(0)),
     }
 }
@@ -320,7 +329,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
 fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     let target = std::mem::take(&mut head.path);
     let scheme = "http://";
-    let local = if target.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) {
+    let path_and_query = if target.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) {
         let rest = &target[scheme.len()..];
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
         head.host = rest[..end].to_string();
@@ -328,12 +337,13 @@ fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     } else if target.starts_with('/') || (target == "*" && head.method == "OPTIONS") {
         target
     } else {
-        return bad("expected a target like /keys/a");
+        return bad_request("expected a target like /keys/a");
     };
-    if local.contains('#') {
-        return bad("expected a target without #");
+    if path_and_query.contains('#') {
+        return bad_request("expected a target without #");
     }
-    let (path, query) = local.split_once('?').map_or((&*local, None), |(path, query)| (path, Some(query)));
+    let (path, query) =
+        path_and_query.split_once('?').map_or((&*path_and_query, None), |(path, query)| (path, Some(query)));
     (head.path, head.query) = (path.to_string(), query.map(str::to_string));
     Ok(())
 }
@@ -341,29 +351,29 @@ fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
 /// The input of a [`RequestReader`]: a socket, or a byte slice in tests.
 trait ByteSource {
     /// Reads some bytes, blocking no later than `deadline`. Returns 0 at the end of the stream.
-    fn read_until(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize>;
+    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize>;
 }
 
 impl ByteSource for &TcpStream {
-    fn read_until(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
-        let left = deadline.saturating_duration_since(Instant::now());
+    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
+        let remaining = deadline.saturating_duration_since(Instant::now());
         // Sockets reject a zero timeout, and bytes that have already arrived should still be read.
-        self.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
+        self.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
         self.read(buffer)
     }
 }
 
 /// The reason why no request could be read.
-enum End {
+enum ReadError {
     /// The client disconnected or was idle for too long, so no response is sent.
-    Silent,
+    Disconnected,
     /// The request is invalid or timed out, and gets an error response.
-    Refused(HttpError),
+    Rejected(HttpError),
 }
 
-impl From<HttpError> for End {
-    fn from(refusal: HttpError) -> End {
-        End::Refused(refusal)
+impl From<HttpError> for ReadError {
+    fn from(error: HttpError) -> ReadError {
+        ReadError::Rejected(error)
     }
 }
 
@@ -381,96 +391,96 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
-    fn more(&mut self, deadline: Instant, late: &str) -> Result<(), End> {
+    fn fill(&mut self, deadline: Instant, timeout_message: &str) -> Result<(), ReadError> {
         let mut buffer = [0; 8 * 1024];
-        match self.source.read_until(&mut buffer, deadline) {
-            Ok(0) => Err(End::Silent),
+        match self.source.read_with_deadline(&mut buffer, deadline) {
+            Ok(0) => Err(ReadError::Disconnected),
             Ok(count) if Instant::now() < deadline + Duration::from_millis(100) => {
                 self.bytes.extend_from_slice(&buffer[..count]);
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
-            Err(error) if !TIMED_OUT.contains(&error.kind()) => Err(End::Silent),
-            _ => refused(408, late),
+            Err(error) if !TIMEOUT_KINDS.contains(&error.kind()) => Err(ReadError::Disconnected),
+            _ => reject(408, timeout_message),
         }
     }
 
     /// Waits for the first byte of a request.
-    fn begin(&mut self) -> Result<(), End> {
-        let idle = Instant::now() + IDLE_TIMEOUT;
+    fn wait_for_request(&mut self) -> Result<(), ReadError> {
+        let deadline = Instant::now() + IDLE_TIMEOUT;
         // Ignore empty lines before a request (RFC 9112 §2.2).
         while self.bytes.is_empty() || self.bytes == b"\r" || self.bytes.starts_with(b"\r\n") {
             if self.bytes.starts_with(b"\r\n") {
                 self.bytes.drain(..2);
             } else {
-                self.more(idle, "").map_err(|_| End::Silent)?;
+                self.fill(deadline, "").map_err(|_| ReadError::Disconnected)?;
             }
         }
         Ok(())
     }
 
     /// Waits for the next request, and reads its head.
-    fn head(&mut self) -> Result<Head, End> {
-        self.begin()?;
+    fn read_head(&mut self) -> Result<Head, ReadError> {
+        self.wait_for_request()?;
         let deadline = Instant::now() + HEAD_TIMEOUT;
-        let mut seen = 0;
+        let mut scanned = 0;
         loop {
-            let whole = &self.bytes[..self.bytes.len().min(MAX_HEAD)];
-            if let Some(end) = head_end(whole, seen)? {
-                return Ok(parse_head(&self.cut(end))?);
+            let buffered = &self.bytes[..self.bytes.len().min(MAX_HEAD)];
+            if let Some(end) = find_head_end(buffered, scanned)? {
+                return Ok(parse_head(&self.split_front(end))?);
             }
-            seen = whole.len();
-            if seen > MAX_REQUEST_LINE && !whole[..=MAX_REQUEST_LINE].contains(&b'\r') {
-                return refused(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
+            scanned = buffered.len();
+            if scanned > MAX_REQUEST_LINE && !buffered[..=MAX_REQUEST_LINE].contains(&b'\r') {
+                return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
             }
-            if seen == MAX_HEAD {
-                return refused(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
+            if scanned == MAX_HEAD {
+                return reject(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
             }
-            self.more(deadline, "timed out reading the request headers")?;
+            self.fill(deadline, "timed out reading the request headers")?;
         }
     }
 
-    fn body(&mut self, framing: Framing) -> Result<Vec<u8>, End> {
+    fn body(&mut self, framing: Framing) -> Result<Vec<u8>, ReadError> {
         let deadline = Instant::now() + BODY_TIMEOUT;
         match framing {
-            Framing::Length(length) => self.take(length, deadline),
-            Framing::Chunked => self.chunks(deadline),
+            Framing::Length(length) => self.read_exact(length, deadline),
+            Framing::Chunked => self.read_chunked(deadline),
         }
     }
 
-    fn take(&mut self, length: usize, deadline: Instant) -> Result<Vec<u8>, End> {
+    fn read_exact(&mut self, length: usize, deadline: Instant) -> Result<Vec<u8>, ReadError> {
         while self.bytes.len() < length {
-            self.more(deadline, LATE)?;
+            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
         }
-        Ok(self.cut(length))
+        Ok(self.split_front(length))
     }
 
     /// Removes and returns the first `length` bytes. They take the allocation along, so an idle connection stays small.
-    fn cut(&mut self, length: usize) -> Vec<u8> {
+    fn split_front(&mut self, length: usize) -> Vec<u8> {
         let rest = self.bytes.split_off(length);
         std::mem::replace(&mut self.bytes, rest)
     }
 
     /// Reads a chunked body (RFC 9112 §7.1), ignoring extensions and trailers.
-    fn chunks(&mut self, deadline: Instant) -> Result<Vec<u8>, End> {
+    fn read_chunked(&mut self, deadline: Instant) -> Result<Vec<u8>, ReadError> {
         let mut body = Vec::new();
-        let mut lines = 0;
+        let mut overhead = 0;
         loop {
-            let line = self.line(deadline, &mut lines)?;
-            let size = chunk_size(&line)?;
+            let line = self.line(deadline, &mut overhead)?;
+            let size = parse_chunk_size(&line)?;
             if size == 0 {
                 break;
             }
             if size > MAX_BODY - body.len() {
-                return refused(413, format!("expected a body of at most {MAX_BODY} bytes"));
+                return reject(413, format!("expected a body of at most {MAX_BODY} bytes"));
             }
-            body.append(&mut self.take(size, deadline)?);
-            if self.take(2, deadline)? != b"\r\n" {
-                return bad("the length of a chunk differs from its declared size");
+            body.append(&mut self.read_exact(size, deadline)?);
+            if self.read_exact(2, deadline)? != b"\r\n" {
+                return bad_request("the length of a chunk differs from its declared size");
             }
         }
         loop {
-            let line = self.line(deadline, &mut lines)?;
+            let line = self.line(deadline, &mut overhead)?;
             if line.is_empty() {
                 return Ok(body);
             }
@@ -479,45 +489,45 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
-    fn line(&mut self, deadline: Instant, lines: &mut usize) -> Result<Vec<u8>, End> {
+    fn line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
             let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
             let end = end.unwrap_or(self.bytes.len());
-            if end > MAX_CHUNK_LINE || *lines > MAX_CHUNK_LINES {
-                return bad("too much data between chunks");
+            if end > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
+                return bad_request("too much data between chunks");
             }
             if self.bytes[end..].starts_with(b"\r\n") {
-                *lines += end + 2;
+                *overhead += end + 2;
                 let line = self.bytes[..end].to_vec();
                 self.bytes.drain(..end + 2);
                 return Ok(line);
             }
             if !matches!(self.bytes[end..], [] | [b'\r']) {
-                return bad(BARE);
+                return bad_request(LINE_ENDING_ERROR);
             }
-            self.more(deadline, LATE)?;
+            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
         }
     }
 }
 
 /// Parses a chunk-size line, such as `1f3` or `1f3;name=value`.
-fn chunk_size(line: &[u8]) -> Result<usize, HttpError> {
+fn parse_chunk_size(line: &[u8]) -> Result<usize, HttpError> {
     let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
-    let clean = line.iter().all(|byte| byte.is_ascii_graphic() || matches!(byte, b' ' | b'\t'));
+    let is_printable = line.iter().all(|byte| byte.is_ascii_graphic() || matches!(byte, b' ' | b'\t'));
     let size = std::str::from_utf8(digits).ok().filter(|_| digits.iter().all(u8::is_ascii_hexdigit));
     match size.and_then(|digits| usize::from_str_radix(digits, 16).ok()) {
-        Some(size) if clean && digits.len() <= 8 => Ok(size),
-        _ => bad("expected the size of a chunk in up to 8 hexadecimal digits"),
+        Some(size) if is_printable && digits.len() <= 8 => Ok(size),
+        _ => bad_request("expected the size of a chunk in up to 8 hexadecimal digits"),
     }
 }
 
 /// Returns the offset after the empty line that ends the head, if any. The first `scanned` bytes are already checked.
-fn head_end(bytes: &[u8], seen: usize) -> Result<Option<usize>, HttpError> {
-    for at in seen.saturating_sub(1)..bytes.len() {
+fn find_head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpError> {
+    for at in scanned.saturating_sub(1)..bytes.len() {
         let bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');
         let bare_lf = bytes[at] == b'\n' && !bytes[..at].ends_with(b"\r");
         if bare_cr || bare_lf {
-            return bad(BARE);
+            return bad_request(LINE_ENDING_ERROR);
         } else if bytes[..=at].ends_with(b"\r\n\r\n") {
             return Ok(Some(at + 1));
         }

@@ -3,7 +3,7 @@
 use super::server::serve;
 use super::*;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::damage;
+use crate::text::symmetry_tests::corrupt;
 use crate::wire::slots::Slots;
 use std::io::Write;
 use std::net::TcpListener;
@@ -11,14 +11,14 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// A byte source that yields at most `chunk_len` bytes per read.
-struct Bytes<'a> {
+struct ChunkedSource<'a> {
     rest: &'a [u8],
-    piece: usize,
+    chunk_len: usize,
 }
 
-impl ByteSource for Bytes<'_> {
-    fn read_until(&mut self, buffer: &mut [u8], _: Instant) -> io::Result<usize> {
-        let count = self.rest.len().min(buffer.len()).min(self.piece);
+impl ByteSource for ChunkedSource<'_> {
+    fn read_with_deadline(&mut self, buffer: &mut [u8], _: Instant) -> io::Result<usize> {
+        let count = self.rest.len().min(buffer.len()).min(self.chunk_len);
         buffer[..count].copy_from_slice(&self.rest[..count]);
         self.rest = &self.rest[count..];
         Ok(count)
@@ -26,20 +26,20 @@ impl ByteSource for Bytes<'_> {
 }
 
 /// Parses `bytes`, and returns the valid requests and the error that ended parsing, if any.
-fn read_all(bytes: &[u8], piece: usize) -> (Vec<(Head, Vec<u8>)>, Option<HttpError>) {
-    let mut input = RequestReader::new(Bytes { rest: bytes, piece }, Vec::new());
+fn read_all(bytes: &[u8], chunk_len: usize) -> (Vec<(Head, Vec<u8>)>, Option<HttpError>) {
+    let mut input = RequestReader::new(ChunkedSource { rest: bytes, chunk_len }, Vec::new());
     let mut requests = Vec::new();
     loop {
-        let request = input.head().and_then(|head| Ok((input.body(head.framing)?, head)));
+        let request = input.read_head().and_then(|head| Ok((input.body(head.framing)?, head)));
         match request {
             Ok((body, head)) => requests.push((head, body)),
-            Err(End::Silent) => return (requests, None),
-            Err(End::Refused(refusal)) => return (requests, Some(refusal)),
+            Err(ReadError::Disconnected) => return (requests, None),
+            Err(ReadError::Rejected(refusal)) => return (requests, Some(refusal)),
         }
     }
 }
 
-fn shown(bytes: &[u8]) -> String {
+fn preview(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&bytes[..bytes.len().min(300)]).into_owned()
 }
 
@@ -47,44 +47,44 @@ fn shown(bytes: &[u8]) -> String {
 #[track_caller]
 fn refusal(bytes: &[u8]) -> (u16, String) {
     let (requests, refusal) = read_all(bytes, 8 * 1024);
-    assert!(requests.is_empty(), "{requests:?} was taken from {}", shown(bytes));
-    for piece in [1, 2, 7, 100] {
-        assert_eq!(read_all(bytes, piece).1, refusal, "in pieces of {piece}: {}", shown(bytes));
+    assert!(requests.is_empty(), "{requests:?} was taken from {}", preview(bytes));
+    for chunk_len in [1, 2, 7, 100] {
+        assert_eq!(read_all(bytes, chunk_len).1, refusal, "in pieces of {chunk_len}: {}", preview(bytes));
     }
-    let Some(refusal) = refusal else { panic!("not refused: {}", shown(bytes)) };
+    let Some(refusal) = refusal else { panic!("not refused: {}", preview(bytes)) };
     (refusal.status, refusal.why)
 }
 
 #[test]
-fn a_request_is_read_in_whatever_pieces_it_comes() {
+fn parsing_is_independent_of_read_size() {
     let bytes = b"\r\nPOST /keys/a%20b?x=1&y HTTP/1.1\r\nHost: localhost:8080\r\nCONTENT-type:\t application/json \r\n\
         Content-Length: 4\r\nX-Other: a\xffb\r\nx-other:c\r\n\r\n{\r\n}GET /keys HTTP/1.0\r\nhost: h\r\n\r\n";
-    for piece in [1, 2, 3, 50, 1000] {
-        let (requests, refusal) = read_all(bytes, piece);
+    for chunk_len in [1, 2, 3, 50, 1000] {
+        let (requests, refusal) = read_all(bytes, chunk_len);
         assert_eq!(refusal, None);
-        let [(post, body), (get, nothing)] = &requests[..] else { panic!("{requests:?}") };
+        let [(post, body), (get, empty_body)] = &requests[..] else { panic!("{requests:?}") };
         assert_eq!((post.method.as_str(), post.path.as_str()), ("POST", "/keys/a%20b"));
         assert_eq!((post.query.as_deref(), post.host.as_str()), (Some("x=1&y"), "localhost:8080"));
-        assert_eq!(post.one("content-type"), Ok(Some("application/json")));
-        assert_eq!(post.all("x-other").count(), 2);
-        assert!(post.one("x-other").is_err());
+        assert_eq!(post.single_header("content-type"), Ok(Some("application/json")));
+        assert_eq!(post.header_values("x-other").count(), 2);
+        assert!(post.single_header("x-other").is_err());
         assert_eq!(body, b"{\r\n}");
-        assert!(!post.closes());
-        assert_eq!((get.path.as_str(), get.query.as_deref(), get.closes()), ("/keys", None, true));
-        assert!(nothing.is_empty());
+        assert!(!post.wants_close());
+        assert_eq!((get.path.as_str(), get.query.as_deref(), get.wants_close()), ("/keys", None, true));
+        assert!(empty_body.is_empty());
     }
 }
 
 #[test]
-fn a_chunked_body_is_put_together() {
+fn a_chunked_body_is_reassembled() {
     let head = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: Chunked\r\n\r\n";
     let bytes = format!("{head}3\r\nabc\r\nA;x=\"y\"\r\n0123456789\r\n0\r\nTrailer: t\r\n\r\n{head}0\r\n\r\n");
-    for piece in [1, 2, 3, 50, 1000] {
-        let (requests, refusal) = read_all(bytes.as_bytes(), piece);
+    for chunk_len in [1, 2, 3, 50, 1000] {
+        let (requests, refusal) = read_all(bytes.as_bytes(), chunk_len);
         let bodies: Vec<_> = requests.iter().map(|(_, body)| String::from_utf8_lossy(body)).collect();
         assert_eq!((bodies, refusal), (vec!["abc0123456789".into(), "".into()], None));
     }
-    for wrong in [
+    for malformed in [
         "3\r\nabcd\r\n0\r\n\r\n",
         "3\nabc\r\n0\r\n\r\n",
         "3\r\nabc\n0\r\n\r\n",
@@ -102,11 +102,11 @@ fn a_chunked_body_is_put_together() {
         "0\r\nno field\r\n\r\n",
         "0\r\n folded: x\r\n\r\n",
     ] {
-        assert_eq!(refusal(format!("{head}{wrong}").as_bytes()).0, 400, "{wrong:?}");
+        assert_eq!(refusal(format!("{head}{malformed}").as_bytes()).0, 400, "{malformed:?}");
     }
     let long_line = format!("{head}3;{}", "x".repeat(1000));
     assert_eq!(refusal(long_line.as_bytes()).0, 400);
-    let many_trailers = format!("{head}0\r\n{}", "a: b\r\n".repeat(MAX_CHUNK_LINES));
+    let many_trailers = format!("{head}0\r\n{}", "a: b\r\n".repeat(MAX_CHUNK_OVERHEAD));
     assert_eq!(refusal(many_trailers.as_bytes()).0, 400);
     let too_much = format!("{head}{}", format!("{:x}\r\n{}\r\n", 65536, "x".repeat(65536)).repeat(17));
     assert_eq!(refusal(too_much.as_bytes()).0, 413);
@@ -114,7 +114,7 @@ fn a_chunked_body_is_put_together() {
 }
 
 #[test]
-fn what_can_be_read_in_two_ways_is_refused() {
+fn ambiguous_requests_are_rejected() {
     let post = |fields: &str| format!("POST / HTTP/1.1\r\nHost: h\r\n{fields}\r\n\r\n");
     for (request, status, word) in [
         (post("Content-Length: 3\r\nTransfer-Encoding: chunked"), 400, "both"),
@@ -165,49 +165,49 @@ fn what_can_be_read_in_two_ways_is_refused() {
         ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_string(), 505, "HTTP/2.0"),
         ("append \"x\"\r\n\r\n".to_string(), 400, "request line"),
     ] {
-        let (got, why) = refusal(request.as_bytes());
-        assert_eq!(got, status, "{request:?}: {why}");
-        assert!(why.contains(word), "{request:?}: {why}");
+        let (got, reason) = refusal(request.as_bytes());
+        assert_eq!(got, status, "{request:?}: {reason}");
+        assert!(reason.contains(word), "{request:?}: {reason}");
     }
     let ctrl = b"GET /\x80 HTTP/1.1\r\nHost: h\r\n\r\n";
     assert_eq!(refusal(ctrl).0, 400);
 }
 
 #[test]
-fn limits_hold_to_the_byte() {
+fn size_limits_are_exact() {
     let line = |len: usize| format!("GET /{} HTTP/1.1\r\n", "a".repeat(len - "GET / HTTP/1.1".len()));
-    let taken = |request: &str| read_all(request.as_bytes(), 1000).0.len();
-    assert_eq!(taken(&format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE))), 1);
+    let accepted = |request: &str| read_all(request.as_bytes(), 1000).0.len();
+    assert_eq!(accepted(&format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE))), 1);
     assert_eq!(refusal(format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE + 1)).as_bytes()).0, 414);
     assert_eq!(refusal("x".repeat(MAX_REQUEST_LINE + 1).as_bytes()).0, 414);
     let start = "GET / HTTP/1.1\r\nHost: h\r\nX: ";
     let filled = |len: usize| format!("{start}{}\r\n\r\n", "x".repeat(len - start.len() - 4));
-    assert_eq!(taken(&filled(MAX_HEAD)), 1);
+    assert_eq!(accepted(&filled(MAX_HEAD)), 1);
     assert_eq!(refusal(filled(MAX_HEAD + 1).as_bytes()).0, 431);
     let fields = |count: usize| format!("GET / HTTP/1.1\r\nHost: h\r\n{}\r\n", "a: b\r\n".repeat(count - 1));
-    assert_eq!(taken(&fields(MAX_FIELDS)), 1);
+    assert_eq!(accepted(&fields(MAX_FIELDS)), 1);
     assert_eq!(refusal(fields(MAX_FIELDS + 1).as_bytes()).0, 431);
     let body = |len: usize| format!("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: {len}\r\n\r\n{}", "x".repeat(len));
-    assert_eq!(taken(&body(MAX_BODY)), 1);
+    assert_eq!(accepted(&body(MAX_BODY)), 1);
     assert_eq!(refusal(body(MAX_BODY + 1).as_bytes()).0, 413);
 }
 
 #[test]
-fn a_whole_address_as_the_target_names_the_host() {
+fn an_absolute_target_overrides_the_host_header() {
     let (requests, _) = read_all(b"GET http://localhost:8081?a HTTP/1.1\r\nHost: other\r\n\r\n", 100);
     let head = &requests[0].0;
     assert_eq!((head.host.as_str(), head.path.as_str(), head.query.as_deref()), ("localhost:8081", "/", Some("a")));
 }
 
 #[test]
-fn nothing_that_comes_makes_the_reader_panic() {
+fn random_input_does_not_panic() {
     let post =
         "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 5\r\n\r\nhello";
     let chunked = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
     let get = "GET http://h/keys?a=b HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\n\r\n";
     let seeds = [post, chunked, get];
     let mut random = Random::from_seed(9112);
-    let (mut taken, mut refused) = (0, 0);
+    let (mut accepted, mut refused) = (0, 0);
     for round in 0..20_000_usize {
         let mut bytes: Vec<u8> = if round % 10 == 0 {
             (0..random.below(200)).map(|_| random.next_u64() as u8).collect()
@@ -215,15 +215,18 @@ fn nothing_that_comes_makes_the_reader_panic() {
             (0..=random.below(2)).flat_map(|_| seeds[random.below(3) as usize].bytes()).collect()
         };
         if random.below(4) > 0 {
-            damage(&mut bytes, &mut random);
+            corrupt(&mut bytes, &mut random);
         }
-        let whole = read_all(&bytes, 8 * 1024);
+        let unsplit = read_all(&bytes, 8 * 1024);
         // The result must not depend on the read size.
-        assert_eq!(read_all(&bytes, 1 + random.below(20) as usize), whole, "{}", String::from_utf8_lossy(&bytes));
-        taken += whole.0.len();
-        refused += usize::from(whole.1.is_some());
+        assert_eq!(read_all(&bytes, 1 + random.below(20) as usize), unsplit, "{}", String::from_utf8_lossy(&bytes));
+        accepted += unsplit.0.len();
+        refused += usize::from(unsplit.1.is_some());
     }
-    assert!(taken > 1000 && refused > 1000, "{taken} taken, {refused} refused: the seeds are too wrong or too right");
+    assert!(
+        accepted > 1000 && refused > 1000,
+        "{accepted} taken, {refused} refused: the seeds are too wrong or too right"
+    );
 }
 
 /// Echoes each request. It rejects `/admit` before reading the body, and keeps `/stream` open until a client requests
@@ -238,17 +241,17 @@ impl Service for Echo {
     }
 
     fn answer(&self, head: &Head, body: Vec<u8>, (): ()) -> Response {
-        let said = format!("{} {} {}", head.method, head.path, String::from_utf8_lossy(&body));
-        self.0.lock().unwrap().push(said.clone());
-        let heard = self.0.clone();
+        let echo = format!("{} {} {}", head.method, head.path, String::from_utf8_lossy(&body));
+        self.0.lock().unwrap().push(echo.clone());
+        let history = self.0.clone();
         match head.path.as_str() {
             "/nothing" => Response::new(204, String::new()),
             "/stream" => Response::streaming(Box::new(move |write| {
                 write(b"begun ")?;
-                wait(|| heard.lock().unwrap().iter().any(|said| said.contains("/end")));
+                wait_until(|| history.lock().unwrap().iter().any(|echo| echo.contains("/end")));
                 write(b"ended")
             })),
-            _ => Response::new(200, said),
+            _ => Response::new(200, echo),
         }
     }
 
@@ -285,7 +288,7 @@ fn rest(mut stream: TcpStream) -> String {
     answer
 }
 
-fn ask(server: &Server, bytes: &str) -> String {
+fn send_request(server: &Server, bytes: &str) -> String {
     rest(connect(server, bytes))
 }
 
@@ -304,7 +307,7 @@ fn statuses(answer: &str) -> Vec<&str> {
 
 #[test]
 fn pipelined_requests_are_answered_in_order_on_one_connection() {
-    let answer = ask(
+    let answer = send_request(
         &server(),
         "GET /1 HTTP/1.1\r\nHost: h\r\n\r\nHEAD /2 HTTP/1.1\r\nHost: h\r\n\r\n\
          POST /nothing HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\nhi\
@@ -320,20 +323,20 @@ fn pipelined_requests_are_answered_in_order_on_one_connection() {
 }
 
 #[test]
-fn after_what_cannot_be_read_nothing_more_is_read() {
+fn an_invalid_request_closes_the_connection() {
     let smuggled = "POST /1 HTTP/1.1\r\nHost: h\r\nContent-Length: 35\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n\
                     GET /hidden HTTP/1.1\r\nHost: h\r\n\r\n";
-    let answer = ask(&server(), smuggled);
+    let answer = send_request(&server(), smuggled);
     assert_eq!(statuses(&answer), ["400"], "{answer}");
     assert!(answer.contains("Connection: close\r\n"));
     assert!(answer.contains("X-Evil: a  b: c\r\n"), "a field's value stays on its line: {answer}");
     let long = format!("POST /1 HTTP/1.1\r\nHost: h\r\nContent-Length: 2000000\r\n\r\n{}", "x".repeat(2_000_000));
-    let answer = ask(&server(), &long);
+    let answer = send_request(&server(), &long);
     assert_eq!(statuses(&answer), ["413"], "it can be read although more was sent: {answer}");
 }
 
 #[test]
-fn a_body_is_asked_for_only_when_it_is_wanted() {
+fn continue_is_sent_only_for_admitted_requests() {
     let server = server();
     let head = |path| {
         format!(
@@ -341,29 +344,29 @@ fn a_body_is_asked_for_only_when_it_is_wanted() {
         )
     };
     let mut stream = connect(&server, &head("/1"));
-    let mut go_on = [0; 25];
-    stream.read_exact(&mut go_on).unwrap();
-    assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"hi").unwrap();
     let answer = rest(stream);
     assert!(answer.ends_with("POST /1 hi"), "{answer}");
-    assert_eq!(statuses(&ask(&server, &head("/admit"))), ["403"]);
+    assert_eq!(statuses(&send_request(&server, &head("/admit"))), ["403"]);
     let other = "GET / HTTP/1.1\r\nHost: h\r\nExpect: 200-ok\r\n\r\n";
-    assert_eq!(statuses(&ask(&server, other)), ["417"]);
+    assert_eq!(statuses(&send_request(&server, other)), ["417"]);
     let refused = "GET /admit HTTP/1.1\r\nHost: h\r\n\r\nGET /2 HTTP/1.0\r\nHost: h\r\n\r\n";
-    assert_eq!(statuses(&ask(&server, refused)), ["403", "200"], "without a body the connection goes on");
+    assert_eq!(statuses(&send_request(&server, refused)), ["403", "200"], "without a body the connection goes on");
 }
 
-fn wait(until: impl Fn() -> bool) {
+fn wait_until(condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
-    while !until() {
+    while !condition() {
         assert!(Instant::now() < deadline, "it never comes to that");
         thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
-fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
+fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     let server = server();
     let head = "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n";
     let mut idle: Vec<_> = (0..MAX_CONNECTIONS).map(|_| connect(&server, head)).collect();
@@ -371,15 +374,15 @@ fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
     idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0; 12]).unwrap());
     assert_eq!(server.slots.taken(), MAX_CONNECTIONS);
     // A further connection evicts an idle one. On a busy machine, that need not be the first one that was served.
-    assert_eq!(statuses(&ask(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
-    let ended = |stream: &mut TcpStream| {
+    assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
+    let is_closed = |stream: &mut TcpStream| {
         stream.set_read_timeout(Some(Duration::from_millis(1))).unwrap();
         stream.read_to_end(&mut Vec::new()).is_ok()
     };
     let open = idle.len();
-    idle.retain_mut(|stream| !ended(stream));
+    idle.retain_mut(|stream| !is_closed(stream));
     assert_eq!(idle.len(), open - 1);
-    wait(|| server.slots.taken() == MAX_CONNECTIONS - 1);
+    wait_until(|| server.slots.taken() == MAX_CONNECTIONS - 1);
     // A connection in the middle of a request is not evicted.
     idle.push(TcpStream::connect(server.address).unwrap());
     for stream in &mut idle {
@@ -388,37 +391,37 @@ fn one_connection_too_many_is_shown_so_and_its_slot_comes_back() {
         stream.write_all(head).unwrap();
         read_until(stream, "100 Continue\r\n\r\n");
     }
-    let answer = ask(&server, "");
+    let answer = send_request(&server, "");
     assert_eq!(statuses(&answer), ["503"], "{answer}");
     assert!(answer.contains("Retry-After: 1\r\n"));
     drop(idle);
-    wait(|| server.slots.taken() == 0);
-    assert_eq!(statuses(&ask(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
+    wait_until(|| server.slots.taken() == 0);
+    assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
 }
 
 /// A connection with a streamed response is not idle, so it is never evicted.
 #[test]
-fn a_stream_keeps_its_slot_in_a_crowd_of_idle_connections() {
+fn a_streaming_connection_is_not_evicted() {
     let server = server();
     let mut page = connect(&server, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
-    wait(|| server.slots.taken() == 1);
+    wait_until(|| server.slots.taken() == 1);
     read_until(&mut page, "\r\n\r\nbegun ");
     let _idle: Vec<_> = (0..MAX_CONNECTIONS + 10).map(|_| TcpStream::connect(server.address).unwrap()).collect();
-    wait(|| server.slots.taken() == MAX_CONNECTIONS);
-    assert_eq!(statuses(&ask(&server, "GET /end HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
+    wait_until(|| server.slots.taken() == MAX_CONNECTIONS);
+    assert_eq!(statuses(&send_request(&server, "GET /end HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     assert_eq!(rest(page), "ended");
 }
 
 /// Opens one connection per request, like `ab` or a student's web page, with more clients than there are slots.
 #[test]
-fn a_connection_for_each_request_is_never_turned_away() {
+fn short_lived_connections_are_never_rejected() {
     const CLIENTS: usize = MAX_CONNECTIONS + 40;
     let server = server();
     thread::scope(|threads| {
         for _ in 0..CLIENTS {
             threads.spawn(|| {
                 for _ in 0..5 {
-                    assert_eq!(statuses(&ask(&server, "GET /1 HTTP/1.0\r\n\r\n")), ["200"]);
+                    assert_eq!(statuses(&send_request(&server, "GET /1 HTTP/1.0\r\n\r\n")), ["200"]);
                 }
             });
         }
@@ -426,21 +429,21 @@ fn a_connection_for_each_request_is_never_turned_away() {
 }
 
 #[test]
-fn an_old_client_may_keep_its_connection_if_it_asks_for_it() {
-    let once = ask(&server(), "GET /1 HTTP/1.0\r\n\r\nGET /2 HTTP/1.0\r\n\r\n");
+fn http_10_supports_keep_alive_on_request() {
+    let once = send_request(&server(), "GET /1 HTTP/1.0\r\n\r\nGET /2 HTTP/1.0\r\n\r\n");
     assert_eq!((statuses(&once), once.contains("Connection: close")), (vec!["200"], true), "{once}");
     let kept = "GET /1 HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n";
-    let answer = ask(&server(), &format!("{kept}{kept}GET /3 HTTP/1.0\r\n\r\n"));
+    let answer = send_request(&server(), &format!("{kept}{kept}GET /3 HTTP/1.0\r\n\r\n"));
     assert_eq!(statuses(&answer), ["200", "200", "200"], "{answer}");
     assert_eq!(answer.matches("Connection: keep-alive\r\n").count(), 2, "{answer}");
-    assert_eq!(statuses(&ask(&server(), "GET /1 HTTP/1.1\r\n\r\n")), ["400"], "HTTP/1.1 has a Host");
+    assert_eq!(statuses(&send_request(&server(), "GET /1 HTTP/1.1\r\n\r\n")), ["400"], "HTTP/1.1 has a Host");
 }
 
 /// One deadline covers the whole head, so a client cannot extend it by trickling bytes.
 #[test]
-fn what_comes_too_late_is_refused_even_if_something_comes() {
-    let mut input = RequestReader::new(Bytes { rest: b"GET", piece: 1 }, Vec::new());
-    let passed = Instant::now() - Duration::from_secs(1);
-    assert!(matches!(input.more(passed, "late"), Err(End::Refused(HttpError { status: 408, .. }))));
-    assert!(input.more(Instant::now() + Duration::from_secs(1), "late").is_ok());
+fn bytes_after_the_deadline_are_rejected() {
+    let mut input = RequestReader::new(ChunkedSource { rest: b"GET", chunk_len: 1 }, Vec::new());
+    let expired = Instant::now() - Duration::from_secs(1);
+    assert!(matches!(input.fill(expired, "late"), Err(ReadError::Rejected(HttpError { status: 408, .. }))));
+    assert!(input.fill(Instant::now() + Duration::from_secs(1), "late").is_ok());
 }

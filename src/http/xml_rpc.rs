@@ -45,7 +45,7 @@ impl Value {
     pub fn is_true(&self) -> bool {
         match self {
             Value::Nil => false,
-            Value::Bool(truth) => *truth,
+            Value::Bool(flag) => *flag,
             Value::Int(number) => *number != 0,
             Value::Double(number) => *number != 0.0,
             Value::Text(text) | Value::Other(text) => !text.is_empty(),
@@ -57,7 +57,7 @@ impl Value {
     fn encode(&self) -> String {
         let typed = match self {
             Value::Nil => "<nil/>".to_string(),
-            Value::Bool(truth) => format!("<boolean>{}</boolean>", u8::from(*truth)),
+            Value::Bool(flag) => format!("<boolean>{}</boolean>", u8::from(*flag)),
             Value::Int(number) if i32::try_from(*number).is_ok() => format!("<int>{number}</int>"),
             Value::Int(number) => format!("<i8>{number}</i8>"),
             Value::Double(_) => format!("<double>{self}</double>"),
@@ -82,7 +82,7 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Nil => f.write_str("None"),
-            Value::Bool(truth) => f.write_str(if *truth { "True" } else { "False" }),
+            Value::Bool(flag) => f.write_str(if *flag { "True" } else { "False" }),
             Value::Int(number) => write!(f, "{number}"),
             Value::Double(number) => match format!("{number:?}").split_once('e') {
                 // Python writes 1e+22 and 1e-05.
@@ -90,15 +90,15 @@ impl fmt::Display for Value {
                 None => f.write_str(&format!("{number:?}").to_lowercase()),
             },
             Value::Text(text) | Value::Other(text) => f.write_str(&repr(text)),
-            Value::List(items) => write!(f, "[{}]", joined(items, Value::to_string)),
+            Value::List(items) => write!(f, "[{}]", join_with_commas(items, Value::to_string)),
             Value::Struct(members) => {
-                write!(f, "{{{}}}", joined(members, |(name, value)| format!("{}: {value}", repr(name))))
+                write!(f, "{{{}}}", join_with_commas(members, |(name, value)| format!("{}: {value}", repr(name))))
             }
         }
     }
 }
 
-fn joined<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+fn join_with_commas<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
     items.iter().map(show).collect::<Vec<_>>().join(", ")
 }
 
@@ -129,7 +129,7 @@ impl MethodCall {
         let method = reader.text()?.trim().to_string();
         reader.expect("/methodName")?;
         let params = reader.params()?;
-        reader.end("/methodCall")?;
+        reader.expect_last("/methodCall")?;
         Ok(MethodCall { method, params })
     }
 
@@ -142,7 +142,7 @@ impl MethodCall {
 /// Formats the call like `request_vote(5, 2)`.
 impl fmt::Display for MethodCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}({})", plain(&self.method), joined(&self.params, Value::to_string))
+        write!(f, "{}({})", plain(&self.method), join_with_commas(&self.params, Value::to_string))
     }
 }
 
@@ -151,28 +151,28 @@ impl MethodResponse {
     pub fn read(body: &[u8]) -> Result<MethodResponse, String> {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodResponse")?;
-        let answer = if reader.take("fault") {
+        let response = if reader.consume("fault") {
             let Value::Struct(members) = reader.value(0)? else { return Err("expected a struct in <fault>".into()) };
             reader.expect("/fault")?;
-            let why = members.into_iter().find(|(name, _)| name == "faultString");
-            MethodResponse::Fault(match why.ok_or("expected a faultString in <fault>")?.1 {
-                Value::Text(why) => why,
-                why => why.to_string(),
+            let reason = members.into_iter().find(|(name, _)| name == "faultString");
+            MethodResponse::Fault(match reason.ok_or("expected a faultString in <fault>")?.1 {
+                Value::Text(reason) => reason,
+                reason => reason.to_string(),
             })
         } else {
             let mut params = reader.params()?;
             let value = params.pop().filter(|_| params.is_empty());
             MethodResponse::Value(value.ok_or("expected one value in an answer")?)
         };
-        reader.end("/methodResponse")?;
-        Ok(answer)
+        reader.expect_last("/methodResponse")?;
+        Ok(response)
     }
 
     pub fn encode(&self) -> String {
         let content = match self {
             MethodResponse::Value(value) => encode_params(std::slice::from_ref(value)),
-            MethodResponse::Fault(why) => {
-                let members = [("faultCode", Value::Int(1)), ("faultString", Value::Text(why.clone()))];
+            MethodResponse::Fault(reason) => {
+                let members = [("faultCode", Value::Int(1)), ("faultString", Value::Text(reason.clone()))];
                 let members = members.map(|(name, value)| (name.to_string(), value));
                 format!("<fault>{}</fault>", Value::Struct(members.into()).encode())
             }
@@ -207,8 +207,8 @@ struct XmlReader<'a> {
     rest: &'a str,
     /// The name of a self-closing tag that was just consumed. `<name/>` is treated as `<name></name>`, so its `</name>`
     /// is pending.
-    empty: Option<&'a str>,
-    values: usize,
+    self_closing: Option<&'a str>,
+    value_count: usize,
 }
 
 impl<'a> XmlReader<'a> {
@@ -223,44 +223,44 @@ impl<'a> XmlReader<'a> {
         if encoding.contains("encoding") && !encoding.contains("utf-8") && !text.is_ascii() {
             return Err(format!("expected UTF-8, got {}", shorten(declaration.trim())));
         }
-        Ok(XmlReader { rest, empty: None, values: 0 })
+        Ok(XmlReader { rest, self_closing: None, value_count: 0 })
     }
 
     /// Consumes the next tag if its name satisfies `predicate`. Returns the name, such as `value` or `/value`.
-    fn take_if(&mut self, wanted: impl Fn(&str) -> bool) -> Option<&'a str> {
+    fn consume_if(&mut self, predicate: impl Fn(&str) -> bool) -> Option<&'a str> {
         self.rest = self.rest.trim_start();
         while let Some((_, rest)) = self.rest.strip_prefix("<!--").and_then(|rest| rest.split_once("-->")) {
             self.rest = rest.trim_start();
         }
         let (tag, rest) = self.rest.strip_prefix('<')?.split_once('>')?;
-        let empty = tag.strip_suffix('/');
-        let name = empty.unwrap_or(tag).split_whitespace().next().filter(|name| wanted(name))?;
-        (self.rest, self.empty) = (rest, empty.and(Some(name)));
+        let self_closing = tag.strip_suffix('/');
+        let name = self_closing.unwrap_or(tag).split_whitespace().next().filter(|name| predicate(name))?;
+        (self.rest, self.self_closing) = (rest, self_closing.and(Some(name)));
         Some(name)
     }
 
-    fn take(&mut self, tag: &str) -> bool {
-        match self.empty {
-            Some(name) if tag.strip_prefix('/') == Some(name) => self.empty.take().is_some(),
+    fn consume(&mut self, tag: &str) -> bool {
+        match self.self_closing {
+            Some(name) if tag.strip_prefix('/') == Some(name) => self.self_closing.take().is_some(),
             Some(_) => false,
-            None => self.take_if(|next| next == tag).is_some(),
+            None => self.consume_if(|next| next == tag).is_some(),
         }
     }
 
     fn expect(&mut self, tag: &str) -> Result<(), String> {
-        if self.take(tag) { Ok(()) } else { Err(format!("expected <{tag}>, got {}", shorten(self.rest.trim()))) }
+        if self.consume(tag) { Ok(()) } else { Err(format!("expected <{tag}>, got {}", shorten(self.rest.trim()))) }
     }
 
-    fn end(&mut self, tag: &str) -> Result<(), String> {
+    fn expect_last(&mut self, tag: &str) -> Result<(), String> {
         self.expect(tag)?;
         if self.rest.trim().is_empty() { Ok(()) } else { Err(format!("expected nothing after <{tag}>")) }
     }
 
     fn params(&mut self) -> Result<Vec<Value>, String> {
         // A call without parameters may omit the element.
-        let open = self.take("params");
+        let open = self.consume("params");
         let mut params = Vec::new();
-        while self.take("param") {
+        while self.consume("param") {
             params.push(self.value(0)?);
             self.expect("/param")?;
         }
@@ -272,16 +272,16 @@ impl<'a> XmlReader<'a> {
 
     /// Parses a value at nesting level `depth`.
     fn value(&mut self, depth: usize) -> Result<Value, String> {
-        self.values += 1;
-        if self.values > MAX_VALUES {
+        self.value_count += 1;
+        if self.value_count > MAX_VALUES {
             return Err(format!("expected at most {MAX_VALUES} values, got more"));
         }
         self.expect("value")?;
         let text = self.text()?;
-        if self.take("/value") {
+        if self.consume("/value") {
             return Ok(Value::Text(text));
         }
-        let kind = self.take_if(|tag| !tag.starts_with('/') && text.trim().is_empty());
+        let kind = self.consume_if(|tag| !tag.starts_with('/') && text.trim().is_empty());
         let kind = kind.ok_or_else(|| format!("expected </value>, got {}", shorten(self.rest)))?;
         let value = match kind {
             "array" | "struct" if depth == MAX_DEPTH => {
@@ -289,7 +289,7 @@ impl<'a> XmlReader<'a> {
             }
             "array" => Value::List(self.items(depth + 1)?),
             "struct" => Value::Struct(self.members(depth + 1)?),
-            _ => plain_value(kind, self.text()?)?,
+            _ => parse_scalar(kind, self.text()?)?,
         };
         self.expect(&format!("/{kind}"))?;
         self.expect("/value")?;
@@ -299,7 +299,7 @@ impl<'a> XmlReader<'a> {
     fn items(&mut self, depth: usize) -> Result<Vec<Value>, String> {
         let mut items = Vec::new();
         self.expect("data")?;
-        while !self.take("/data") {
+        while !self.consume("/data") {
             items.push(self.value(depth)?);
         }
         Ok(items)
@@ -307,7 +307,7 @@ impl<'a> XmlReader<'a> {
 
     fn members(&mut self, depth: usize) -> Result<Vec<(String, Value)>, String> {
         let mut members = Vec::new();
-        while self.take("member") {
+        while self.consume("member") {
             self.expect("name")?;
             let name = self.text()?;
             self.expect("/name")?;
@@ -320,7 +320,7 @@ impl<'a> XmlReader<'a> {
     /// Reads the text up to the next tag, resolving references and CDATA sections and skipping comments.
     fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
-        while self.empty.is_none() {
+        while self.self_closing.is_none() {
             let (plain, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("unexpected end of the message")?);
             text.push_str(plain);
             self.rest = rest;
@@ -332,8 +332,8 @@ impl<'a> XmlReader<'a> {
                 self.rest = comment.split_once("-->").ok_or("unterminated comment")?.1;
             } else if let Some(name) = rest.strip_prefix('&') {
                 let (name, after) = name.split_once(';').unwrap_or((name, ""));
-                let wrong = || format!("expected a reference like &amp; or &#38;, got {}", shorten(rest));
-                text.push(character(name).ok_or_else(wrong)?);
+                let invalid_reference = || format!("expected a reference like &amp; or &#38;, got {}", shorten(rest));
+                text.push(resolve_reference(name).ok_or_else(invalid_reference)?);
                 self.rest = after;
             } else {
                 break;
@@ -344,7 +344,7 @@ impl<'a> XmlReader<'a> {
 }
 
 /// Parses a scalar value. Apache's library prefixes its extension types with `ex:`.
-fn plain_value(kind: &str, text: String) -> Result<Value, String> {
+fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
     let word = text.trim();
     let value = match kind.strip_prefix("ex:").unwrap_or(kind) {
         "string" => return Ok(Value::Text(text)),
@@ -359,7 +359,7 @@ fn plain_value(kind: &str, text: String) -> Result<Value, String> {
 }
 
 /// Resolves a reference such as `&lt;`, `&#60;` or `&#x3c;`, given without its `&` and `;`.
-fn character(name: &str) -> Option<char> {
+fn resolve_reference(name: &str) -> Option<char> {
     let (digits, radix) = match name {
         "lt" => return Some('<'),
         "gt" => return Some('>'),
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn each_way_to_write_a_string_is_read() {
+    fn parses_all_string_forms() {
         for (value, expected) in [
             ("<value><string>SET 5</string></value>", "SET 5"),
             ("<value> SET 5 </value>", " SET 5 "),
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_every_type_are_read() {
+    fn parses_all_value_types() {
         for (value, shown, is_true) in [
             ("<nil/>", "None", false),
             ("<ex:nil />", "None", false),
@@ -442,7 +442,8 @@ mod tests {
             ("<base64>\nYWJj\n</base64>", "'\\nYWJj\\n'", true),
             ("<dateTime.iso8601>19980717T14:08:55</dateTime.iso8601>", "'19980717T14:08:55'", true),
         ] {
-            let value = read(&format!("<value>\n{value} </value>")).unwrap_or_else(|why| panic!("{value}: {why}"));
+            let value =
+                read(&format!("<value>\n{value} </value>")).unwrap_or_else(|reason| panic!("{value}: {reason}"));
             assert_eq!((&*value.to_string(), value.is_true()), (shown, is_true));
         }
     }
@@ -462,8 +463,8 @@ mod tests {
     }
 
     #[test]
-    fn all_else_is_refused_with_a_reason() {
-        for (value, why) in [
+    fn malformed_input_is_rejected_with_a_reason() {
+        for (value, reason) in [
             ("<value><string>5</value>", "expected </string>, got \"</value>"),
             ("<value>5<int>5</int></value>", "expected </value>, got \"<int>5"),
             ("<value><int>5.5</int></value>", "expected a value of type int, got \"5.5\""),
@@ -483,36 +484,36 @@ mod tests {
             ("<value><!-- x</value>", "unterminated comment"),
             ("<value/><value/>", "expected </param>"),
         ] {
-            let refused = read(value).expect_err(value);
-            assert!(refused.contains(why), "{value}: {refused}");
+            let error = read(value).expect_err(value);
+            assert!(error.contains(reason), "{value}: {error}");
         }
-        for (text, why) in [
+        for (text, reason) in [
             (call("f", "") + "<methodCall>", "nothing after"),
             ("<?xml version='1.0' encoding='iso-8859-1'?><methodCall>Ã©".to_string(), "expected UTF-8"),
             ("<!DOCTYPE methodCall><methodCall>".to_string(), "expected <methodCall>"),
             ("{}".to_string(), "expected <methodCall>"),
             (String::new(), "expected <methodCall>, got nothing"),
         ] {
-            let refused = MethodCall::read(text.as_bytes()).expect_err(&text);
-            assert!(refused.contains(why), "{text}: {refused}");
+            let error = MethodCall::read(text.as_bytes()).expect_err(&text);
+            assert!(error.contains(reason), "{text}: {error}");
         }
         assert_eq!(MethodCall::read(b"<methodCall>\xe9"), Err("byte 12 of the message is not UTF-8".to_string()));
     }
 
     #[test]
-    fn answers_are_read() {
+    fn parses_responses() {
         let fault = |members: &str| format!("<fault><value><struct>{members}</struct></value></fault>");
-        let why = "<member><name>faultString</name><value>a &lt; b</value></member>";
+        let reason = "<member><name>faultString</name><value>a &lt; b</value></member>";
         for (content, expected) in [
             ("<params><param><value><nil/></value></param></params>", Ok(MethodResponse::Value(Value::Nil))),
-            (&*fault(why), Ok(MethodResponse::Fault("a < b".to_string()))),
+            (&*fault(reason), Ok(MethodResponse::Fault("a < b".to_string()))),
             (&fault(""), Err("expected a faultString in <fault>")),
             ("<fault><value/></fault>", Err("expected a struct in <fault>")),
             ("<params/>", Err("expected one value in an answer")),
             ("<params><param><value/></param><param><value/></param></params>", Err("expected one value in an answer")),
         ] {
-            let answer = format!("<methodResponse>{content}</methodResponse>");
-            assert_eq!(MethodResponse::read(answer.as_bytes()), expected.map_err(str::to_string), "{content}");
+            let response = format!("<methodResponse>{content}</methodResponse>");
+            assert_eq!(MethodResponse::read(response.as_bytes()), expected.map_err(str::to_string), "{content}");
         }
     }
 
@@ -523,33 +524,33 @@ mod tests {
             read(&(begin.repeat(depth) + &end.repeat(depth)))
         };
         assert!(nested(MAX_DEPTH).is_ok());
-        assert!(nested(MAX_DEPTH + 1).is_err_and(|why| why.contains("at most 16")));
+        assert!(nested(MAX_DEPTH + 1).is_err_and(|reason| reason.contains("at most 16")));
         let flat = |values| read(&format!("<value><array><data>{}</data></array></value>", "<value/>".repeat(values)));
         assert!(flat(MAX_VALUES - 1).is_ok());
-        assert!(flat(MAX_VALUES).is_err_and(|why| why.contains("at most 10000 values")));
+        assert!(flat(MAX_VALUES).is_err_and(|reason| reason.contains("at most 10000 values")));
         assert_eq!(size_of::<Value>(), 32);
     }
 
     /// Encoded messages round-trip, truncated ones are rejected, and corrupt ones do not cause a panic.
     #[test]
-    fn a_part_of_a_message_is_none() {
+    fn truncated_messages_are_rejected() {
         let members = vec![("a&b".to_string(), Value::List(vec![Value::Nil, text("é\r\n")]))];
         let params = vec![Value::Bool(true), Value::Int(1 << 40), Value::Double(1e22), Value::Struct(members)];
         let call = MethodCall { method: "f".to_string(), params };
         assert_eq!(call.to_string(), r"f(True, 1099511627776, 1e+22, {'a&b': [None, 'é\r\n']})");
-        let whole = call.encode();
-        assert_eq!(MethodCall::read(whole.as_bytes()), Ok(call));
-        let commented = whole.replace("<nil/>", "<!-- --><string><![CDATA[é]]></string>");
-        for whole in [whole, commented, MethodResponse::Fault("a < b".to_string()).encode()] {
+        let message = call.encode();
+        assert_eq!(MethodCall::read(message.as_bytes()), Ok(call));
+        let commented = message.replace("<nil/>", "<!-- --><string><![CDATA[é]]></string>");
+        for message in [message, commented, MethodResponse::Fault("a < b".to_string()).encode()] {
             let read = |bytes: &[u8]| MethodCall::read(bytes).is_ok() || MethodResponse::read(bytes).is_ok();
-            let whole = whole.trim_end().as_bytes();
-            assert!(read(whole));
-            for end in 0..whole.len() {
-                assert!(!read(&whole[..end]), "{end} bytes");
+            let message = message.trim_end().as_bytes();
+            assert!(read(message));
+            for end in 0..message.len() {
+                assert!(!read(&message[..end]), "{end} bytes");
             }
             let mut random = Random::from_seed(5);
             for _ in 0..cases(1_000) {
-                let mut bytes = whole.to_vec();
+                let mut bytes = message.to_vec();
                 for _ in 0..=random.below(3) {
                     let at = random.below(bytes.len() as u64) as usize;
                     bytes[at] = b"<>&;/![] \xc3"[random.below(10) as usize];

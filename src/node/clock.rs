@@ -8,12 +8,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub struct Clock {
     started: Instant,
     /// The time since the epoch that corresponds to `started`.
-    started_at: Duration,
+    start_time: Duration,
 }
 
 impl Clock {
     pub fn start() -> Clock {
-        Clock { started: Instant::now(), started_at: machine_time() }
+        Clock { started: Instant::now(), start_time: system_time() }
     }
 
     pub fn now(&self) -> Duration {
@@ -21,20 +21,20 @@ impl Clock {
     }
 
     pub fn time(&self, instant: Instant) -> Duration {
-        self.started_at + instant.saturating_duration_since(self.started)
+        self.start_time + instant.saturating_duration_since(self.started)
     }
 
     /// Converts a time of this clock to an `Instant`, for use as a deadline.
     pub fn instant(&self, time: Duration) -> Instant {
-        self.started + time.saturating_sub(self.started_at)
+        self.started + time.saturating_sub(self.start_time)
     }
 
     /// Adopts the system time if it differs by more than a second, as after a clock change or a suspend. Use this only
     /// for the timestamps of log lines.
-    pub fn follow_machine(&mut self) {
-        let started_at = machine_time().saturating_sub(self.started.elapsed());
-        if started_at.abs_diff(self.started_at) > Duration::from_secs(1) {
-            self.started_at = started_at;
+    pub fn sync_with_system(&mut self) {
+        let start_time = system_time().saturating_sub(self.started.elapsed());
+        if start_time.abs_diff(self.start_time) > Duration::from_secs(1) {
+            self.start_time = start_time;
         }
     }
 
@@ -43,7 +43,7 @@ impl Clock {
     }
 }
 
-fn machine_time() -> Duration {
+fn system_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_and_instants_go_on_together() {
+    fn converts_between_times_and_instants() {
         let clock = Clock::start();
         let now = clock.now();
         assert!(clock.now() >= now && clock.uptime() < Duration::from_secs(10));
@@ -63,16 +63,16 @@ mod tests {
 
     /// The clock is an hour behind after a suspend, or an hour ahead after the system clock was set back.
     #[test]
-    fn the_log_has_the_right_time_again_after_a_sleep_and_after_a_wrong_clock() {
+    fn resyncs_after_a_suspend_or_a_system_clock_change() {
         let (clock, hour, second) = (Clock::start(), Duration::from_secs(3600), Duration::from_secs(1));
-        for wrong in [clock.started_at - hour, clock.started_at + hour] {
-            let mut shown = Clock { started_at: wrong, ..clock };
-            shown.follow_machine();
-            assert!(shown.now().abs_diff(clock.now()) < 10 * second, "{shown:?}, {clock:?}");
+        for skewed in [clock.start_time - hour, clock.start_time + hour] {
+            let mut log_clock = Clock { start_time: skewed, ..clock };
+            log_clock.sync_with_system();
+            assert!(log_clock.now().abs_diff(clock.now()) < 10 * second, "{log_clock:?}, {clock:?}");
         }
-        let near = clock.started_at + second / 2;
-        let mut shown = Clock { started_at: near, ..clock };
-        shown.follow_machine();
-        assert_eq!(shown.started_at, near, "a difference of less than a second changes nothing");
+        let near = clock.start_time + second / 2;
+        let mut log_clock = Clock { start_time: near, ..clock };
+        log_clock.sync_with_system();
+        assert_eq!(log_clock.start_time, near, "a difference of less than a second changes nothing");
     }
 }

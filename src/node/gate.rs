@@ -10,14 +10,14 @@ pub struct Gate(Arc<RwLock<()>>);
 
 impl Gate {
     /// Blocks while the node is paused.
-    pub fn pass(&self) {
+    pub fn wait_if_paused(&self) {
         drop(self.0.read());
     }
 
     /// Pauses the node, including the calling thread, for `duration`.
-    pub fn pause(&self, lasts: Duration) {
+    pub fn pause(&self, duration: Duration) {
         let _closed = self.0.write();
-        thread::sleep(lasts);
+        thread::sleep(duration);
     }
 }
 
@@ -29,15 +29,15 @@ mod tests {
     #[test]
     fn a_gate_is_open_before_a_pause_and_after_it() {
         let gate = Gate::default();
-        gate.pass();
+        gate.wait_if_paused();
         let (other, since) = (gate.clone(), Instant::now());
         let paused = thread::spawn(move || other.pause(Duration::from_millis(50)));
         while gate.0.try_read().is_ok() && !paused.is_finished() {
             thread::yield_now();
         }
-        gate.pass();
+        gate.wait_if_paused();
         assert!(since.elapsed() >= Duration::from_millis(50));
         assert!(paused.join().is_ok());
-        gate.pass();
+        gate.wait_if_paused();
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-use super::answers::Answers;
+use super::answers::ReplyWriter;
 use super::answers::reply::Reply;
 use super::queue::Queue;
 use crate::disk::{DiskError, Made, Received};
@@ -18,18 +18,18 @@ pub enum Incoming {
     Request { request: Request, reply: ReplyTo },
     /// An error on an inbound connection, to be logged as a CLIENT line. Errors with the same `dedup_key` are logged
     /// once, then at growing intervals with a count.
-    Note { about: String, text: String },
+    ClientError { dedup_key: String, text: String },
     /// Like `ClientError`, but logged as an ERROR line.
-    Error { about: String, text: String },
+    Error { dedup_key: String, text: String },
     /// A result from the snapshot thread.
-    Snapshot(Box<SnapshotWork>),
+    Snapshot(Box<SnapshotResult>),
     /// A sender failed to read a chunk of this snapshot.
     SnapshotUnreadable(SnapshotMeta),
     /// The election timer thread woke up.
     ElectionAlarm,
 }
 
-pub enum SnapshotWork {
+pub enum SnapshotResult {
     /// The outcome of writing a snapshot of the state machine.
     Made(Result<Made, DiskError>),
     /// The outcome of verifying the current snapshot file.
@@ -41,14 +41,14 @@ pub enum SnapshotWork {
 impl Incoming {
     /// Returns the approximate memory usage in bytes.
     pub fn weight(&self) -> usize {
-        let held = match self {
+        let payload = match self {
             Incoming::Input(Input::Message { message, .. }) => message.weight(),
             Incoming::Request { request: Request::Append { text, .. }, .. } => text.len(),
             Incoming::Request { request: Request::Write { write, .. }, .. } => write.weight(),
-            Incoming::Note { text, .. } | Incoming::Error { text, .. } => text.len(),
+            Incoming::ClientError { text, .. } | Incoming::Error { text, .. } => text.len(),
             _ => 0,
         };
-        size_of::<Incoming>() + held
+        size_of::<Incoming>() + payload
     }
 }
 
@@ -58,5 +58,5 @@ pub enum ReplyTo {
     /// The connection's thread, which is blocked on this channel.
     Thread(Sender<Reply>),
     /// The connection's writer, which the raft loop drives itself. The number identifies the request.
-    Loop(u64, Arc<Answers>),
+    Loop(u64, Arc<ReplyWriter>),
 }

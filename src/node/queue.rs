@@ -11,10 +11,10 @@ use crate::text::unpoisoned;
 
 pub struct Queue<T> {
     state: Mutex<QueueState<T>>,
-    filled: Condvar,
-    emptied: Condvar,
-    most_items: usize,
-    most_weight: usize,
+    not_empty: Condvar,
+    not_full: Condvar,
+    max_items: usize,
+    max_weight: usize,
     /// Returns an item's weight: its approximate memory usage in bytes.
     weigh: fn(&T) -> usize,
 }
@@ -22,21 +22,21 @@ pub struct Queue<T> {
 struct QueueState<T> {
     items: VecDeque<T>,
     weight: usize,
-    waiting: usize,
+    blocked_writers: usize,
     /// Whether the reader is blocked waiting for an item.
-    idle: bool,
+    reader_idle: bool,
 }
 
 impl<T> Queue<T> {
     /// Creates a queue with the given limits. An empty queue accepts any item, however heavy.
-    pub fn new(most_items: usize, most_weight: usize, weigh: fn(&T) -> usize) -> Queue<T> {
-        let state = QueueState { items: VecDeque::new(), weight: 0, waiting: 0, idle: false };
+    pub fn new(max_items: usize, max_weight: usize, weigh: fn(&T) -> usize) -> Queue<T> {
+        let state = QueueState { items: VecDeque::new(), weight: 0, blocked_writers: 0, reader_idle: false };
         Queue {
             state: Mutex::new(state),
-            filled: Condvar::new(),
-            emptied: Condvar::new(),
-            most_items,
-            most_weight,
+            not_empty: Condvar::new(),
+            not_full: Condvar::new(),
+            max_items,
+            max_weight,
             weigh,
         }
     }
@@ -45,10 +45,10 @@ impl<T> Queue<T> {
     pub fn push(&self, item: T) {
         let weight = (self.weigh)(&item);
         let mut state = self.lock();
-        while self.full(&state, weight) {
-            state.waiting += 1;
-            state = unpoisoned(self.emptied.wait(state));
-            state.waiting -= 1;
+        while self.is_full(&state, weight) {
+            state.blocked_writers += 1;
+            state = unpoisoned(self.not_full.wait(state));
+            state.blocked_writers -= 1;
         }
         self.add(state, item, weight);
     }
@@ -57,11 +57,11 @@ impl<T> Queue<T> {
     pub fn try_push(&self, item: T) -> bool {
         let weight = (self.weigh)(&item);
         let state = self.lock();
-        let has_room = !self.full(&state, weight);
-        if has_room {
+        let has_space = !self.is_full(&state, weight);
+        if has_space {
             self.add(state, item, weight);
         }
-        has_room
+        has_space
     }
 
     /// Adds an item even if the queue is full. Use this for items that must not be lost and are bounded elsewhere.
@@ -75,24 +75,24 @@ impl<T> Queue<T> {
     pub fn take_all(&self, out: &mut Vec<T>, deadline: Option<Instant>) -> bool {
         let mut state = self.lock();
         while state.items.is_empty() {
-            let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if left.is_some_and(|left| left.is_zero()) {
+            let remaining = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            if remaining.is_some_and(|remaining| remaining.is_zero()) {
                 break;
             }
-            state.idle = true;
-            state = match left {
-                None => unpoisoned(self.filled.wait(state)),
-                Some(left) => unpoisoned(self.filled.wait_timeout(state, left)).0,
+            state.reader_idle = true;
+            state = match remaining {
+                None => unpoisoned(self.not_empty.wait(state)),
+                Some(remaining) => unpoisoned(self.not_empty.wait_timeout(state, remaining)).0,
             };
         }
-        state.idle = false;
+        state.reader_idle = false;
         if state.items.is_empty() {
             return false;
         }
         out.extend(state.items.drain(..));
         state.weight = 0;
-        if state.waiting > 0 {
-            self.emptied.notify_all();
+        if state.blocked_writers > 0 {
+            self.not_full.notify_all();
         }
         true
     }
@@ -100,32 +100,32 @@ impl<T> Queue<T> {
     /// Returns whether the reader is waiting on an empty queue, and so has processed all earlier items.
     pub fn is_idle(&self) -> bool {
         let state = self.lock();
-        state.idle && state.items.is_empty()
+        state.reader_idle && state.items.is_empty()
     }
 
     /// Removes all items that match `predicate`.
-    pub fn discard(&self, gone: impl Fn(&T) -> bool) {
+    pub fn discard(&self, predicate: impl Fn(&T) -> bool) {
         let mut state = self.lock();
-        state.items.retain(|item| !gone(item));
+        state.items.retain(|item| !predicate(item));
         state.weight = state.items.iter().map(self.weigh).sum();
-        if state.waiting > 0 {
-            self.emptied.notify_all();
+        if state.blocked_writers > 0 {
+            self.not_full.notify_all();
         }
     }
 
-    fn full(&self, state: &QueueState<T>, weight: usize) -> bool {
+    fn is_full(&self, state: &QueueState<T>, weight: usize) -> bool {
         let empty = state.items.is_empty();
-        !empty && (state.items.len() >= self.most_items || state.weight.saturating_add(weight) > self.most_weight)
+        !empty && (state.items.len() >= self.max_items || state.weight.saturating_add(weight) > self.max_weight)
     }
 
     fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
         // A notification costs a system call, so wake the single reader only for the first item.
-        let must_wake = state.idle && state.items.is_empty();
+        let must_wake = state.reader_idle && state.items.is_empty();
         state.items.push_back(item);
         state.weight = state.weight.saturating_add(weight);
         drop(state);
         if must_wake {
-            self.filled.notify_one();
+            self.not_empty.notify_one();
         }
     }
 
@@ -142,32 +142,32 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    fn all(queue: &Queue<u32>) -> Vec<u32> {
+    fn drain(queue: &Queue<u32>) -> Vec<u32> {
         let mut out = Vec::new();
         queue.take_all(&mut out, Some(Instant::now()));
         out
     }
 
     #[test]
-    fn takes_all_that_waits_in_order() {
+    fn take_all_returns_items_in_order() {
         let queue = Queue::new(3, 100, |_| 0);
         assert!(queue.try_push(1) && queue.try_push(2) && queue.try_push(3));
         assert!(!queue.try_push(4), "three items are the limit");
         queue.force_push(5);
-        assert_eq!(all(&queue), [1, 2, 3, 5]);
-        assert_eq!(all(&queue), []);
+        assert_eq!(drain(&queue), [1, 2, 3, 5]);
+        assert_eq!(drain(&queue), []);
     }
 
     #[test]
-    fn weight_is_a_limit_but_never_for_an_empty_queue() {
+    fn weight_limit_does_not_apply_to_an_empty_queue() {
         let queue = Queue::new(100, 10, |item| *item as usize);
         assert!(queue.try_push(1000));
         assert!(!queue.try_push(1));
-        assert_eq!(all(&queue), [1000]);
+        assert_eq!(drain(&queue), [1000]);
         assert!(queue.try_push(6) && queue.try_push(4) && !queue.try_push(1));
         queue.discard(|item| *item == 6);
         assert!(queue.try_push(1));
-        assert_eq!(all(&queue), [4, 1]);
+        assert_eq!(drain(&queue), [4, 1]);
     }
 
     #[test]

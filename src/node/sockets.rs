@@ -4,37 +4,37 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use super::limits::{LOOP_WRITE, WRITE_LOOK};
+use super::limits::{LOOP_WRITE_TIMEOUT, WRITE_POLL_INTERVAL};
 
 /// Writes all of `text`, retrying while the socket is full.
 ///
 /// `should_retry` receives the time since the last progress, which is zero after a partial write. The socket's write
 /// timeout is [`LOOP_WRITE_TIMEOUT`] before the call and after a successful one.
-pub fn write_patiently(mut stream: &TcpStream, text: &str, is_worth_it: impl Fn(Duration) -> bool) -> io::Result<()> {
-    let (mut rest, mut taken) = (text.as_bytes(), Instant::now());
-    let mut slow = false;
+pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl Fn(Duration) -> bool) -> io::Result<()> {
+    let (mut rest, mut last_progress) = (text.as_bytes(), Instant::now());
+    let mut timeout_raised = false;
     while !rest.is_empty() {
-        let full = match stream.write(rest) {
+        let stalled = match stream.write(rest) {
             Ok(count) if count == rest.len() => break,
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(count) => {
-                (rest, taken) = (&rest[count..], Instant::now());
+                (rest, last_progress) = (&rest[count..], Instant::now());
                 Duration::ZERO
             }
-            Err(error) if is_slow(&error) => taken.elapsed(),
+            Err(error) if is_transient(&error) => last_progress.elapsed(),
             Err(error) => return Err(error),
         };
-        if !is_worth_it(full) {
+        if !should_retry(stalled) {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        if !std::mem::replace(&mut slow, true) {
-            stream.set_write_timeout(Some(WRITE_LOOK))?;
+        if !std::mem::replace(&mut timeout_raised, true) {
+            stream.set_write_timeout(Some(WRITE_POLL_INTERVAL))?;
         }
     }
-    if slow { stream.set_write_timeout(Some(LOOP_WRITE)) } else { Ok(()) }
+    if timeout_raised { stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT)) } else { Ok(()) }
 }
 
 /// Returns whether a read or write timed out or was interrupted. Platforms report timeouts with different kinds.
-pub fn is_slow(error: &io::Error) -> bool {
+pub fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted)
 }

@@ -9,48 +9,48 @@ use std::time::Duration;
 use super::limits::SMALL_STACK;
 
 /// Prints one line to standard error and exits with code 1.
-pub fn end(text: &str) -> ! {
-    let say = |line: &str| drop(io::stderr().write_all(line.as_bytes()));
+pub fn fatal(text: &str) -> ! {
+    let print = |line: &str| drop(io::stderr().write_all(line.as_bytes()));
     // Standard error may share a pipe with standard output, and block if nobody reads it. Write from another thread,
     // with a timeout.
     let line = format!("node: {text}\n");
     let (written, done) = channel();
-    let words = line.clone();
-    let writer = start("last-words", SMALL_STACK, move || {
-        say(&words);
+    let line_copy = line.clone();
+    let writer = spawn("last-words", SMALL_STACK, move || {
+        print(&line_copy);
         let _ = written.send(());
     });
     match writer {
         Ok(_) => _ = done.recv_timeout(Duration::from_secs(1)),
-        Err(_) => say(&line),
+        Err(_) => print(&line),
     }
     exit(1)
 }
 
 /// Makes a panic in any thread exit the process, in every build profile. A partly running node is worse than none.
-pub fn end_on_panic() {
+pub fn exit_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = thread::current();
         let name = thread.name().unwrap_or("a thread without a name");
-        end(&format!("bug: {name}: {panic}").replace('\n', " "));
+        fatal(&format!("bug: {name}: {panic}").replace('\n', " "));
     }));
 }
 
 /// Spawns a named thread, so that `top -H` identifies it.
-pub fn start<T: Send + 'static>(
+pub fn spawn<T: Send + 'static>(
     name: &str,
-    stack: usize,
+    stack_size: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<JoinHandle<T>, String> {
-    let started = thread::Builder::new().name(name.to_owned()).stack_size(stack).spawn(work);
-    started.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
+    let result = thread::Builder::new().name(name.to_owned()).stack_size(stack_size).spawn(work);
+    result.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
 /// Exits with code 0 when standard input closes, so that the node never outlives its parent process.
-pub fn end_with_stdin() -> Result<(), String> {
-    let watch = || {
+pub fn exit_on_stdin_close() -> Result<(), String> {
+    let wait_for_eof = || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         exit(0)
     };
-    start::<()>("stdin", SMALL_STACK, watch).map(drop)
+    spawn::<()>("stdin", SMALL_STACK, wait_for_eof).map(drop)
 }

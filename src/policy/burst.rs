@@ -10,25 +10,25 @@ pub(crate) const BURST_APPENDS: u32 = 16;
 /// A burst detector. A burst is a run of more than `threshold` events that are less than `max_gap` apart.
 #[derive(Clone, Debug)]
 pub(crate) struct Burst {
-    length: u32,
-    gap: Duration,
+    threshold: u32,
+    max_gap: Duration,
     count: u32,
-    last: Duration,
+    last_event: Duration,
 }
 
 impl Burst {
-    pub(crate) fn new(length: u32, gap: Duration) -> Burst {
-        Burst { length, gap, count: 0, last: Duration::ZERO }
+    pub(crate) fn new(threshold: u32, max_gap: Duration) -> Burst {
+        Burst { threshold, max_gap, count: 0, last_event: Duration::ZERO }
     }
 
-    pub(crate) fn add(&mut self, now: Duration) {
-        self.count = if now < self.last + self.gap { self.count.saturating_add(1) } else { 1 };
-        self.last = now;
+    pub(crate) fn record(&mut self, now: Duration) {
+        self.count = if now < self.last_event + self.max_gap { self.count.saturating_add(1) } else { 1 };
+        self.last_event = now;
     }
 
     /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
     pub(crate) fn end(&self, now: Duration) -> Option<Duration> {
-        Some(self.last + self.gap).filter(|end| self.count > self.length && now < *end)
+        Some(self.last_event + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
     }
 }
 
@@ -37,11 +37,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_long_and_has_no_gap() {
+    fn burst_needs_enough_events_without_a_gap() {
         let millis = Duration::from_millis;
         let mut burst = Burst::new(2, millis(5));
         let ends = [100, 104, 108, 109, 114, 115, 116].map(|now| {
-            burst.add(millis(now));
+            burst.record(millis(now));
             burst.end(millis(now)).map(|end| end.as_millis())
         });
         assert_eq!(ends, [None, None, Some(113), Some(114), None, None, Some(121)]);

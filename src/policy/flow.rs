@@ -6,10 +6,10 @@ use crate::types::message::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_APPEND_ENTRIES};
 use crate::types::{Entry, Index};
 
 /// The lower bound of the batch size limit, which shrinks when a connection fails during a large message.
-const LEAST_PORTION_BYTES: usize = 16 * 1024;
+const MIN_BATCH_BYTES: usize = 16 * 1024;
 /// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. A probe only finds
 /// where the logs diverge, so its entries may be wasted, and a large message could break a weak link.
-const PROBE_BYTES: usize = LEAST_PORTION_BYTES;
+const MAX_PROBE_BYTES: usize = MIN_BATCH_BYTES;
 /// The limits for unacknowledged data per follower.
 const MAX_INFLIGHT_MESSAGES: usize = 64;
 const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
@@ -49,12 +49,12 @@ pub struct Flow {
     inflight_bytes: usize,
     /// The size limit for one message. Halved when a connection fails with a message in flight, doubled when a message
     /// is delivered.
-    portion_bytes: usize,
+    batch_limit: usize,
 }
 
 impl Default for Flow {
     fn default() -> Flow {
-        Flow { inflight: VecDeque::new(), inflight_bytes: 0, portion_bytes: MAX_APPEND_BYTES }
+        Flow { inflight: VecDeque::new(), inflight_bytes: 0, batch_limit: MAX_APPEND_BYTES }
     }
 }
 
@@ -78,42 +78,42 @@ impl Flow {
     }
 
     /// Doubles the batch size limit, after a message was delivered.
-    pub fn carried(&mut self) {
-        self.portion_bytes = (2 * self.portion_bytes).min(MAX_APPEND_BYTES);
+    pub fn grow_batch_limit(&mut self) {
+        self.batch_limit = (2 * self.batch_limit).min(MAX_APPEND_BYTES);
     }
 
     /// Halves the batch size limit, after a message was lost. It may have been too large for the link.
-    pub fn broke(&mut self) {
-        self.portion_bytes = (self.portion_bytes / 2).max(LEAST_PORTION_BYTES);
+    pub fn shrink_batch_limit(&mut self) {
+        self.batch_limit = (self.batch_limit / 2).max(MIN_BATCH_BYTES);
     }
 
     pub fn has_room(&self, window: Window) -> bool {
         self.inflight.len() < window.messages
-            && self.inflight_bytes < self.portion_bytes * (MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES)
+            && self.inflight_bytes < self.batch_limit * (MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES)
     }
 
     pub fn chunk_bytes(&self, window: Window) -> usize {
-        window.chunk_bytes.min(self.portion_bytes)
+        window.chunk_bytes.min(self.batch_limit)
     }
 
     /// Returns as many leading `entries` as fit in one message, and their size on the wire. The first entry always
     /// fits, except in a probe.
-    pub fn portion<'a>(
+    pub fn next_batch<'a>(
         &self,
         entries: impl Iterator<Item = &'a Entry>,
         is_probe: bool,
         window: Window,
     ) -> (Vec<Entry>, usize) {
         let mut bytes = 0;
-        let mut portion = Vec::new();
+        let mut batch = Vec::new();
         for entry in entries.take(window.entries) {
             let size = entry.command.wire_bytes();
-            if !portion.is_empty() && bytes + size > self.portion_bytes {
+            if !batch.is_empty() && bytes + size > self.batch_limit {
                 break;
             }
             bytes += size;
-            portion.push(entry.clone());
+            batch.push(entry.clone());
         }
-        if is_probe && bytes > PROBE_BYTES { (Vec::new(), 0) } else { (portion, bytes) }
+        if is_probe && bytes > MAX_PROBE_BYTES { (Vec::new(), 0) } else { (batch, bytes) }
     }
 }

@@ -2,9 +2,9 @@
 //! the commit index, and when to take a snapshot. This module does no I/O. [`Flow`] also tracks in-flight messages.
 
 mod burst;
+mod compaction;
 mod flow;
-mod seal;
 
 pub(crate) use burst::{BURST_APPENDS, Burst, COMMIT_DELAY};
+pub use compaction::{LogFiles, frees_enough};
 pub use flow::{Flow, Window};
-pub use seal::{LogFiles, frees_enough};

@@ -11,12 +11,12 @@ use super::state::Raft;
 impl Raft {
     /// Counts an append that a client has sent. A caller that does this must step at [`Raft::commit_delayed_until`].
     pub(crate) fn count_append(&mut self, now: Duration) {
-        self.appends.add(now);
+        self.append_rate.record(now);
     }
 
     /// Until when a new commit index waits for an entry. `None`: it does not wait.
     pub(crate) fn commit_delayed_until(&self) -> Option<Duration> {
-        self.appends.end(self.now)
+        self.append_rate.end(self.now)
     }
 }
 
@@ -30,27 +30,27 @@ mod tests {
     use crate::types::{Command, DiskId, NodeId, Persistent};
 
     /// Gives the input to the first node, and delivers all messages that follow. Returns their number.
-    fn settle(nodes: &mut [Raft], now: Duration, input: Input) -> usize {
+    fn run_until_idle(nodes: &mut [Raft], now: Duration, input: Input) -> usize {
         let (mut inputs, mut messages) = (vec![(0, input)], 0);
         while !inputs.is_empty() {
-            let (at, input) = inputs.remove(0);
-            let (mut sent, unsynced) = nodes[at].step(now, vec![input]).begin();
+            let (node, input) = inputs.remove(0);
+            let (mut sent, unsynced) = nodes[node].step(now, vec![input]).begin();
             for effect in unsynced.synced() {
                 match effect {
                     Effect::Send(to, message) => sent.push((to, message)),
-                    Effect::Step(input) => inputs.push((at, input)),
+                    Effect::Step(input) => inputs.push((node, input)),
                     _ => {}
                 }
             }
             messages += sent.len();
-            let from = nodes[at].hello();
+            let from = nodes[node].hello();
             inputs.extend(sent.into_iter().map(|(to, message)| (to.0 as usize - 1, Input::Message { from, message })));
         }
         messages
     }
 
     #[test]
-    fn in_a_burst_an_entry_takes_four_messages_and_otherwise_eight() {
+    fn burst_halves_the_messages_per_entry() {
         let second = Duration::from_secs(1);
         let mut nodes = [1, 2, 3].map(|id| {
             let config = Config {
@@ -67,11 +67,11 @@ mod tests {
             Raft::new(config, Persistent::default(), None, Duration::ZERO).0
         });
         let mut now = second;
-        settle(&mut nodes, now, Input::ElectionTimeout);
+        run_until_idle(&mut nodes, now, Input::ElectionTimeout);
         let mut append = |nodes: &mut [Raft], pause| {
             now += pause;
             nodes[0].count_append(now);
-            settle(nodes, now, Input::Propose { token: 0, command: Command::Noop })
+            run_until_idle(nodes, now, Input::Propose { token: 0, command: Command::Noop })
         };
         assert!((0..2 * APPENDS).all(|_| append(&mut nodes, DELAY) == 8));
         assert!((1..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 8));
@@ -80,7 +80,7 @@ mod tests {
         let last = nodes[0].log().last().index;
         assert_eq!(nodes.each_ref().map(Raft::commit_index), [last, last - 1, last - 1]);
         assert_eq!(nodes[0].commit_delayed_until(), Some(now + DELAY));
-        assert_eq!(settle(&mut nodes, now + DELAY, Input::GoOn), 4);
+        assert_eq!(run_until_idle(&mut nodes, now + DELAY, Input::GoOn), 4);
         assert_eq!(nodes.each_ref().map(Raft::commit_index), [last; 3]);
         assert_eq!(nodes[0].commit_delayed_until(), None);
     }

@@ -23,15 +23,16 @@ impl Raft {
 
     /// Must the node begin a new log file, with a snapshot of all before it (§7)? Returns the index through
     /// which the snapshot goes: the last applied one.
-    pub fn seal_due(&self, files: &LogFiles) -> Option<Index> {
+    pub fn snapshot_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
-        let due = files.are_long(snapshot_bytes, self.last_applied - base, last - base, self.is_sending_snapshot());
-        self.may_seal().filter(|_| due)
+        let due =
+            files.is_snapshot_due(snapshot_bytes, self.last_applied - base, last - base, self.is_sending_snapshot());
+        self.compactable_index().filter(|_| due)
     }
 
     /// May a new log file begin now? Yes, if an applied entry is in no snapshot.
-    pub(crate) fn may_seal(&self) -> Option<Index> {
+    pub(crate) fn compactable_index(&self) -> Option<Index> {
         Some(self.last_applied).filter(|applied| *applied > self.log.base().index)
     }
 
@@ -44,22 +45,22 @@ impl Raft {
     /// again.
     pub fn is_sending_snapshot(&self) -> bool {
         let State::Leader(leader) = &self.state else { return false };
-        let patience = self.config.election_timeout.0;
-        let alive = |last_ack| self.now.saturating_sub(last_ack) < patience;
-        leader.progress.values().any(|progress| progress.needs_pieces() && alive(progress.last_ack))
+        let timeout = self.config.election_timeout.0;
+        let is_alive = |last_contact| self.now.saturating_sub(last_contact) < timeout;
+        leader.progress.values().any(|progress| progress.is_in_snapshot_mode() && is_alive(progress.last_contact))
     }
 
-    pub(super) fn snapshot_made(&mut self, meta: SnapshotMeta) {
-        let before = self.log.base().index;
-        if meta.last.index <= before {
+    pub(super) fn on_snapshot_created(&mut self, meta: SnapshotMeta) {
+        let old_base = self.log.base().index;
+        if meta.last.index <= old_base {
             return;
         }
-        self.ready.gone = self.log.compact(meta.last);
+        self.ready.compacted = self.log.compact(meta.last);
         self.snapshot = Some(meta);
         if let State::Leader(leader) = &mut self.state {
-            leader.progress.values_mut().for_each(|progress| progress.compacted(meta.last.index));
+            leader.progress.values_mut().for_each(|progress| progress.on_compaction(meta.last.index));
         }
         let SnapshotMeta { last, sum, bytes, .. } = meta;
-        self.report(Fact::Compacted { last, sum, bytes, entries: last.index - before });
+        self.report(Fact::Compacted { last, sum, bytes, entries: last.index - old_base });
     }
 }

@@ -17,14 +17,14 @@ impl Raft {
         if prev.index > progress.acknowledged {
             return true;
         }
-        if round <= progress.acknowledged_in {
+        if round <= progress.acknowledged_round {
             progress.match_index = 0;
             progress.probe(prev.index.max(self.log.base().index) + 1);
-            leader.asks = true;
+            leader.starts_round = true;
             return false;
         }
-        progress.forget_copies();
-        self.error(format!(
+        progress.reset_match();
+        self.report_error(format!(
             "{follower} acknowledged {prev} but no longer has it: its disk lost synced data. Sending it again; do not \
              trust that disk"
         ));

@@ -77,7 +77,7 @@ impl Raft {
     /// candidate: convert to candidate." `accept_leader` and `on_request_vote` reset the timer in those two cases.
     ///
     /// This is also the last rule for candidates: "If election timeout elapses: start new election."
-    pub(super) fn election_timeout(&mut self) {
+    pub(super) fn on_election_timeout(&mut self) {
         // Extension (`pre_vote.rs`): a leader uses the timer to check that it still reaches a majority.
         if self.role() == Role::Leader {
             return self.check_quorum();
@@ -100,7 +100,7 @@ impl Raft {
     pub(super) fn start_election(&mut self, why: Reason) {
         let term = self.current_term();
         if term >= MAX_NUMBER {
-            return self.error(format!("t{term} is the highest possible term; help: start a new cluster"));
+            return self.report_error(format!("t{term} is the highest possible term; help: start a new cluster"));
         }
         // "Increment currentTerm." "Vote for self."
         self.set_term_and_vote(term + 1, Some(self.config.id));
@@ -150,7 +150,7 @@ impl Raft {
             Some(leader) if leader == from => {}
             Some(leader) => {
                 let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
-                self.error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
+                self.report_error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
                 return false;
             }
         }
@@ -167,14 +167,14 @@ impl Raft {
         // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0.
         let leader = Leader::new(self.peers(), self.log.last().index + 1, self.now);
         self.change_role(State::Leader(leader), why);
-        self.heartbeat_due();
+        self.schedule_heartbeat();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
-        // Extensions (`pre_vote.rs`, `contradiction.rs`).
+        // Extensions (`pre_vote.rs`, `divergence.rs`).
         self.arm_check_quorum(self.config.election_timeout.0);
         self.clear_divergence();
         // A new leader appends a no-op, so the first heartbeat is not empty here. Committing it commits all earlier
         // entries (§5.4.2, §8). Extension (`trust.rs`): an entry that registers disks can replace the no-op.
-        let command = self.names().unwrap_or(Command::Noop);
-        self.append_own(command, Source::OpensTerm);
+        let command = self.disks_to_register().unwrap_or(Command::Noop);
+        self.append_internal_entry(command, Source::OpensTerm);
     }
 }

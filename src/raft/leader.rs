@@ -9,37 +9,37 @@ use crate::event::PeerState;
 use crate::types::{Index, NodeId, Token};
 
 /// How many client entries, and bytes of memory in them, may wait to be committed before a leader says "busy".
-const MAX_WAITING_ENTRIES: usize = 16 * 1024;
-const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
+const MAX_PENDING_ENTRIES: usize = 16 * 1024;
+const MAX_PENDING_BYTES: usize = 64 * 1024 * 1024;
 
 #[derive(Clone, Debug)]
 pub struct Leader {
     pub progress: BTreeMap<NodeId, Progress>,
     /// The requests that wait for their entry to be committed, in the order of the log.
-    pub waiting: VecDeque<(Index, Token)>,
+    pub pending_writes: VecDeque<(Index, Token)>,
     /// What the waiting entries take in memory.
-    waiting_bytes: usize,
+    pending_bytes: usize,
     /// This step ends with a heartbeat.
-    pub owes_heartbeat: bool,
+    pub heartbeat_due: bool,
     /// This step begins a new round: it sends an AppendEntries to every follower. An answer to it proves that the
     /// follower had not moved on to a newer term when the round began.
-    pub asks: bool,
+    pub starts_round: bool,
     /// The last round; each AppendEntries carries it, and so does the answer.
     pub round: u64,
     /// The waiting reads, each with the round that a majority must answer.
-    pub reads: VecDeque<(u64, Token)>,
+    pub pending_reads: VecDeque<(u64, Token)>,
 }
 
 impl Leader {
     pub fn new(peers: Vec<NodeId>, next_index: Index, now: Duration) -> Leader {
         Leader {
             progress: peers.into_iter().map(|peer| (peer, Progress::new(next_index, now))).collect(),
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            owes_heartbeat: false,
-            asks: false,
+            pending_writes: VecDeque::new(),
+            pending_bytes: 0,
+            heartbeat_due: false,
+            starts_round: false,
             round: 0,
-            reads: VecDeque::new(),
+            pending_reads: VecDeque::new(),
         }
     }
 
@@ -59,34 +59,34 @@ impl Leader {
 
     /// Returns true if a new round has started.
     pub fn start_round_if_needed(&mut self) -> bool {
-        self.round += u64::from(self.asks);
-        std::mem::take(&mut self.asks)
+        self.round += u64::from(self.starts_round);
+        std::mem::take(&mut self.starts_round)
     }
 
-    /// What a majority has reached, if the leader itself is at `own`.
-    pub fn reached_by_majority<T: Ord + Copy>(&self, own: T, of: impl Fn(&Progress) -> T) -> T {
-        majority_reached(self.progress.values().map(of).chain([own]).collect())
+    /// What a majority has reached, if the leader itself is at `leader_value`.
+    pub fn reached_by_majority<T: Ord + Copy>(&self, leader_value: T, follower_value: impl Fn(&Progress) -> T) -> T {
+        majority_reached(self.progress.values().map(follower_value).chain([leader_value]).collect())
     }
 
     /// The latest time at or after which a majority has answered; the leader itself counts as answering now.
-    pub fn majority_ack(&self, now: Duration) -> Duration {
-        self.reached_by_majority(now, |progress| progress.last_ack)
+    pub fn last_majority_contact(&self, now: Duration) -> Duration {
+        self.reached_by_majority(now, |progress| progress.last_contact)
     }
 
     /// The request waits until the entry at `index` is committed. `false`: too much waits already.
-    pub fn add_waiting(&mut self, index: Index, token: Token, bytes: usize) -> bool {
-        if self.waiting.len() >= MAX_WAITING_ENTRIES || self.waiting_bytes + bytes > MAX_WAITING_BYTES {
+    pub fn add_pending_write(&mut self, index: Index, token: Token, bytes: usize) -> bool {
+        if self.pending_writes.len() >= MAX_PENDING_ENTRIES || self.pending_bytes + bytes > MAX_PENDING_BYTES {
             return false;
         }
-        self.waiting_bytes += bytes;
-        self.waiting.push_back((index, token));
+        self.pending_bytes += bytes;
+        self.pending_writes.push_back((index, token));
         true
     }
 
     /// The entry at `index` is committed: the request that waits for it, if one does.
-    pub fn take_waiting(&mut self, index: Index, bytes: usize) -> Option<Token> {
-        let (_, token) = self.waiting.pop_front_if(|(waiting, _)| *waiting == index)?;
-        self.waiting_bytes -= bytes;
+    pub fn take_pending_write(&mut self, index: Index, bytes: usize) -> Option<Token> {
+        let (_, token) = self.pending_writes.pop_front_if(|(pending, _)| *pending == index)?;
+        self.pending_bytes -= bytes;
         Some(token)
     }
 }

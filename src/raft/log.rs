@@ -12,12 +12,12 @@ use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 pub struct Log {
     /// The snapshot holds everything through here (§7), and all of it is committed. Zero without a snapshot.
     base: EntryId,
-    base_sum: u32,
+    base_checksum: u32,
     entries: VecDeque<Entry>,
     /// `sums[i]` is the running checksum through `entries[i]`.
-    sums: VecDeque<u32>,
+    checksums: VecDeque<u32>,
     /// The few entries that name disks or readmit a node.
-    disks: DiskEntries,
+    disk_entries: DiskEntries,
     /// The entries up to this index, as they are now, were there when the node started.
     recovered: Index,
     /// All entries up to this index, as they are now, are on disk.
@@ -28,13 +28,13 @@ pub struct Log {
     /// The numbers of the last batch and of the last vital one; 0: there was none since the start. A vital batch holds
     /// more than entries, and nothing may overtake it.
     last_batch: u64,
-    last_vital: u64,
+    last_metadata_batch: u64,
 }
 
 impl Log {
     /// The log as it was read from the disk, all of it synced.
     pub fn recover(persistent: &mut Persistent) -> Log {
-        let mut log = Log { base: persistent.base, base_sum: persistent.base_sum, ..Log::default() };
+        let mut log = Log { base: persistent.base, base_checksum: persistent.base_sum, ..Log::default() };
         std::mem::take(&mut persistent.entries).into_iter().for_each(|entry| log.push(entry));
         log.durable = log.last().index;
         log.recovered = log.durable;
@@ -42,9 +42,9 @@ impl Log {
     }
 
     fn push(&mut self, entry: Entry) {
-        self.sums.push_back(chain_entry(self.sum(self.last().index), &entry));
+        self.checksums.push_back(chain_entry(self.sum(self.last().index), &entry));
         if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
-            self.disks.insert(entry.id.index, entry.clone());
+            self.disk_entries.insert(entry.id.index, entry.clone());
         }
         self.entries.push_back(entry);
     }
@@ -55,8 +55,8 @@ impl Log {
     }
 
     /// The entries after the base that name disks or readmit a node.
-    pub fn about_disks(&self) -> &DiskEntries {
-        &self.disks
+    pub fn disk_entries(&self) -> &DiskEntries {
+        &self.disk_entries
     }
 
     /// The last entry's id, or zero.
@@ -65,7 +65,7 @@ impl Log {
     }
 
     /// The position in `entries` of the entry at `index`; `None` at the base and before it.
-    fn at(&self, index: Index) -> Option<usize> {
+    fn position(&self, index: Index) -> Option<usize> {
         Some(index.checked_sub(self.base.index + 1)? as usize)
     }
 
@@ -73,38 +73,38 @@ impl Log {
     pub fn id(&self, index: Index) -> Option<EntryId> {
         match index == self.base.index {
             true => Some(self.base),
-            false => self.entries.get(self.at(index)?).map(|entry| entry.id),
+            false => self.entries.get(self.position(index)?).map(|entry| entry.id),
         }
     }
 
     /// The entry at `index`; `None` after the end, at the base and before it.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
-        self.entries.get(self.at(index)?)
+        self.entries.get(self.position(index)?)
     }
 
     /// The running checksum through `index`, which must lie between the base and the end.
     pub fn sum(&self, index: Index) -> u32 {
-        self.at(index).map_or(self.base_sum, |at| self.sums[at])
+        self.position(index).map_or(self.base_checksum, |position| self.checksums[position])
     }
 
     /// Is `id` in the log or its base, with this running checksum?
-    pub(super) fn contains(&self, id: EntryId, sum: u32) -> bool {
-        self.id(id.index) == Some(id) && self.sum(id.index) == sum
+    pub(super) fn contains(&self, id: EntryId, checksum: u32) -> bool {
+        self.id(id.index) == Some(id) && self.sum(id.index) == checksum
     }
 
     /// The entries from `first` to `last`, both included; empty if `first > last`. All must be after the base.
     pub fn range(&self, first: Index, last: Index) -> impl DoubleEndedIterator<Item = &Entry> + ExactSizeIterator {
         let base = self.base.index;
         assert!(first > base || first > last, "entry {first} is in the snapshot through {}", self.base);
-        let places = if first > last { 0..0 } else { (first - base) as usize - 1..(last - base) as usize };
-        self.entries.range(places)
+        let positions = if first > last { 0..0 } else { (first - base) as usize - 1..(last - base) as usize };
+        self.entries.range(positions)
     }
 
     /// The first id with the same term as the entry at `index`, as far back as the log goes (§5.3, fast backing up).
     pub fn first_of_term_at(&self, index: Index) -> EntryId {
         let term = self.id(index).map_or(0, |id| id.term);
-        let at = self.entries.partition_point(|entry| entry.id.term < term);
-        self.entries.get(at).filter(|entry| entry.id.index <= index).map_or(self.base, |entry| entry.id)
+        let position = self.entries.partition_point(|entry| entry.id.term < term);
+        self.entries.get(position).filter(|entry| entry.id.index <= index).map_or(self.base, |entry| entry.id)
     }
 
     /// The last index with this term, if there is one.
@@ -118,34 +118,34 @@ impl Log {
     #[must_use]
     pub fn compact(&mut self, last: EntryId) -> VecDeque<Entry> {
         assert_eq!(self.id(last.index), Some(last), "a snapshot of another log");
-        self.base_sum = self.sum(last.index);
+        self.base_checksum = self.sum(last.index);
         let count = (last.index - self.base.index) as usize;
         // The few entries left move to memory of their own: a burst must not keep its memory for ever.
-        let stay = self.entries.split_off(count);
-        self.sums = self.sums.split_off(count);
+        let remaining = self.entries.split_off(count);
+        self.checksums = self.checksums.split_off(count);
         self.base = last;
-        self.disks.retain(|index, _| *index > last.index);
-        std::mem::replace(&mut self.entries, stay)
+        self.disk_entries.retain(|index, _| *index > last.index);
+        std::mem::replace(&mut self.entries, remaining)
     }
 
     /// A leader's snapshot replaces everything through `last`, or, without `keeps_tail`, the whole log (Figure 13,
     /// steps 6 and 7). The entries after `last` are written again, so they do not count as durable before the next
     /// batch is on disk.
     #[must_use]
-    pub fn install(&mut self, last: EntryId, sum: u32, keeps_tail: bool) -> VecDeque<Entry> {
-        let gone = if keeps_tail {
+    pub fn install(&mut self, last: EntryId, checksum: u32, keeps_tail: bool) -> VecDeque<Entry> {
+        let removed = if keeps_tail {
             self.compact(last)
         } else {
-            self.sums = VecDeque::new();
-            self.disks.clear();
+            self.checksums = VecDeque::new();
+            self.disk_entries.clear();
             self.base = last;
             self.recovered = self.recovered.min(last.index);
             std::mem::take(&mut self.entries)
         };
-        self.base_sum = sum;
+        self.base_checksum = checksum;
         self.durable = last.index;
         self.pending.iter_mut().for_each(|(_, durable)| *durable = last.index);
-        gone
+        removed
     }
 
     pub fn append(&mut self, entry: Entry) -> Record {
@@ -157,11 +157,11 @@ impl Log {
 
     /// Removes all entries from `from` on.
     pub fn truncate(&mut self, from: Index) -> Record {
-        let at = self.at(from).filter(|at| *at < self.entries.len());
-        let at = at.unwrap_or_else(|| panic!("cut from {from} of {}..{}", self.base, self.last()));
-        self.entries.truncate(at);
-        self.sums.truncate(at);
-        self.disks.retain(|index, _| *index < from);
+        let position = self.position(from).filter(|position| *position < self.entries.len());
+        let position = position.unwrap_or_else(|| panic!("cut from {from} of {}..{}", self.base, self.last()));
+        self.entries.truncate(position);
+        self.checksums.truncate(position);
+        self.disk_entries.retain(|index, _| *index < from);
         self.recovered = self.recovered.min(from - 1);
         self.durable = self.durable.min(from - 1);
         self.pending.iter_mut().for_each(|(_, durable)| *durable = (*durable).min(from - 1));
@@ -170,10 +170,10 @@ impl Log {
 
     /// These records go to the disk as the next batch, which holds everything up to the present end. Returns its
     /// number.
-    pub fn writing(&mut self, records: &[Record]) -> u64 {
+    pub fn start_batch(&mut self, records: &[Record]) -> u64 {
         self.last_batch += 1;
         if !records.iter().all(|record| matches!(record, Record::Entry(_))) {
-            self.last_vital = self.last_batch;
+            self.last_metadata_batch = self.last_batch;
         }
         self.pending.push_back((self.last_batch, self.last().index));
         self.last_batch
@@ -188,8 +188,8 @@ impl Log {
     }
 
     /// Is a batch under way that nothing may overtake?
-    pub fn is_vital_under_way(&self) -> bool {
-        self.pending.front().is_some_and(|(oldest, _)| *oldest <= self.last_vital)
+    pub fn has_unsynced_metadata(&self) -> bool {
+        self.pending.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch)
     }
 
     /// Everything up to this index was there when the node started.
@@ -209,7 +209,7 @@ mod tests {
 
     /// Only the snapshot knows where the term began: the base is as far back as the log goes.
     #[test]
-    fn the_base_is_the_first_of_its_term() {
+    fn first_of_term_stops_at_the_base() {
         let mut log = Log::default();
         for index in 1..=3 {
             log.append(Entry { id: EntryId::new(index, 1), command: Command::Noop });
@@ -221,16 +221,16 @@ mod tests {
     /// etcd's async_storage_writes_append_aba_race: the end of a write must not vouch for entries that have replaced
     /// its own.
     #[test]
-    fn a_write_vouches_for_no_entry_that_came_after_it() {
+    fn completed_write_does_not_cover_replaced_entries() {
         let mut log = Log::default();
         for id in [EntryId::new(1, 1), EntryId::new(2, 2)] {
             log.append(Entry { id, command: Command::Noop });
         }
-        log.writing(&[]);
+        log.start_batch(&[]);
         for term in [3, 2] {
             log.truncate(2);
             log.append(Entry { id: EntryId::new(2, term), command: Command::Noop });
-            log.writing(&[]);
+            log.start_batch(&[]);
         }
         let durable = [1, 2, 3].map(|batch| {
             log.persisted(batch);
@@ -241,27 +241,27 @@ mod tests {
 
     /// `recovered` covers only entries that were there at the start and have not changed since.
     #[test]
-    fn what_replaces_an_entry_was_not_there_at_the_start() {
+    fn replaced_entries_do_not_count_as_recovered() {
         let entries = || (1..=5).map(|index| Entry { id: EntryId::new(index, 1), command: Command::Noop }).collect();
         let log = || Log::recover(&mut Persistent { entries: entries(), ..Persistent::default() });
-        let (mut cut, mut kept, mut replaced) = (log(), log(), log());
-        cut.truncate(4);
-        let gone = [kept.install(EntryId::new(2, 1), 77, true), replaced.install(EntryId::new(2, 2), 77, false)];
-        assert_eq!(gone.map(|gone| gone.len()), [2, 5]);
-        assert_eq!([cut, kept, replaced].map(|log| log.recovered()), [3, 5, 2]);
+        let (mut truncated, mut kept, mut replaced) = (log(), log(), log());
+        truncated.truncate(4);
+        let removed = [kept.install(EntryId::new(2, 1), 77, true), replaced.install(EntryId::new(2, 2), 77, false)];
+        assert_eq!(removed.map(|removed| removed.len()), [2, 5]);
+        assert_eq!([truncated, kept, replaced].map(|log| log.recovered()), [3, 5, 2]);
     }
 
     /// Batches from before an installation vouch for no entry after it: those entries are written again.
     #[test]
-    fn an_installation_is_durable_with_its_own_batch() {
+    fn installed_snapshot_is_durable_with_its_own_batch() {
         for (last, kept) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {
             let mut log = Log::default();
             for index in 1..=3 {
                 log.append(Entry { id: EntryId::new(index, 1), command: Command::Noop });
             }
-            log.writing(&[]);
+            log.start_batch(&[]);
             assert_eq!(log.install(last, 77, kept > 0).len(), 3 - kept);
-            log.writing(&[]);
+            log.start_batch(&[]);
             log.persisted(1);
             assert_eq!(log.durable(), last.index);
             log.persisted(2);

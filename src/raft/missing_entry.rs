@@ -25,10 +25,10 @@ impl Raft {
         if let SavedCommit::Missing(missing) = &self.saved_commit { Some(missing.id) } else { None }
     }
 
-    /// Begins to wait for the entry `id`. `sum` is the checksum of the log through it.
-    pub(super) fn wait_for_entry(&mut self, id: EntryId, sum: u32) {
+    /// Begins to wait for the entry `id`. `checksum` is the checksum of the log through it.
+    pub(super) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
         if id.term <= self.current_term() + MAX_TERM_LAG {
-            let missing = MissingEntry { id, sum, peers_without: BTreeSet::new(), is_logged: false };
+            let missing = MissingEntry { id, checksum, peers_without: BTreeSet::new(), is_logged: false };
             self.saved_commit = SavedCommit::Missing(missing);
         }
     }
@@ -70,14 +70,14 @@ impl Raft {
     /// Ends the wait if the entry is back or lost. Otherwise logs the wait, once.
     pub(super) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
-        let (id, sum, peers_without) = (missing.id, missing.sum, missing.peers_without.len());
+        let (id, checksum, peers_without) = (missing.id, missing.checksum, missing.peers_without.len());
         let is_logged = std::mem::replace(&mut missing.is_logged, true);
         let (snapshot, committed) = (self.log.base(), self.log.id(self.commit_index()).unwrap_or_default());
-        if self.log.contains(id, sum) {
-            self.end_wait(id, format!("recovered committed entry {id}"));
+        if self.log.contains(id, checksum) {
+            self.stop_waiting(id, format!("recovered committed entry {id}"));
         } else if snapshot.index > id.index && snapshot.term >= id.term {
             // A snapshot does not show its entries, so the line does not claim that this one is among them.
-            self.end_wait(
+            self.stop_waiting(
                 snapshot,
                 format!("stopped waiting for entry {id}: the snapshot through {snapshot} covers its index"),
             );
@@ -92,19 +92,19 @@ impl Raft {
         }
     }
 
-    fn end_wait(&mut self, committed: EntryId, text: String) {
+    fn stop_waiting(&mut self, committed: EntryId, text: String) {
         self.saved_commit = SavedCommit::Through(committed.index);
         self.report(Fact::Disk { text });
     }
 
     fn give_up(&mut self, id: EntryId, why: &str) {
         self.saved_commit = SavedCommit::Unknown;
-        self.error(format!("committed entry {id} is lost: {why}. This node continues without it"));
+        self.report_error(format!("committed entry {id} is lost: {why}. This node continues without it"));
     }
 
     fn report_missing(&mut self, id: EntryId) {
         let peers: Vec<String> = self.peers().iter().map(NodeId::to_string).collect();
-        self.error(format!(
+        self.report_error(format!(
             "committed entry {id} is missing from this node's log. Until it has the entry, it starts no election and \
              waits for {}; help: start all nodes, unless you have just restored a backup. If a node or its disk is \
              gone for good, stop this node and delete its file `committed`, which gives up the entry. See \"A missing \

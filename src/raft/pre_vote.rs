@@ -67,7 +67,7 @@ impl Raft {
     /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
     pub(super) fn check_quorum(&mut self) {
         let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
-        let quiet = self.now.saturating_sub(leader.majority_ack(self.now));
+        let quiet = self.now.saturating_sub(leader.last_majority_contact(self.now));
         match self.config.rules.may_lead_for(quiet, self.config.election_timeout.0) {
             Some(remaining) => self.arm_check_quorum(remaining),
             None => self.become_follower(None, Reason::NoAnswers { quiet }),

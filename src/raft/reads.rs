@@ -11,19 +11,19 @@ use super::state::{Raft, State};
 use crate::types::Token;
 
 /// Reads that may wait for an answer of the majority before a leader says "busy".
-const MAX_WAITING_READS: usize = 16 * 1024;
+const MAX_PENDING_READS: usize = 16 * 1024;
 
 impl Raft {
-    pub(super) fn read(&mut self, token: Token) {
+    pub(super) fn on_read(&mut self, token: Token) {
         let State::Leader(leader) = &mut self.state else {
-            return self.refuse_without_lead(token);
+            return self.redirect_to_leader(token);
         };
-        if leader.reads.len() >= MAX_WAITING_READS {
+        if leader.pending_reads.len() >= MAX_PENDING_READS {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
         let round = self.config.rules.read_round(leader.round);
-        leader.asks |= round > leader.round;
-        leader.reads.push_back((round, token));
+        leader.starts_round |= round > leader.round;
+        leader.pending_reads.push_back((round, token));
     }
 
     /// Releases the reads whose round a majority has answered. A read sees all that is committed, so this waits until
@@ -34,12 +34,13 @@ impl Raft {
         }
         let (term, last_committed) = (self.current_term(), self.log.id(self.commit_index()));
         let State::Leader(leader) = &mut self.state else { return };
-        let committed_in = last_committed.map_or(0, |id| id.term);
-        if leader.reads.is_empty() || !self.config.rules.knows_committed(committed_in, term) {
+        let committed_term = last_committed.map_or(0, |id| id.term);
+        if leader.pending_reads.is_empty() || !self.config.rules.knows_committed(committed_term, term) {
             return;
         }
-        let answered = leader.reached_by_majority(leader.round, |progress| progress.round);
-        let confirmed = leader.reads.partition_point(|(round, _)| self.config.rules.is_confirmed(*round, answered));
-        self.ready.reads.extend(leader.reads.drain(..confirmed).map(|(_, token)| token));
+        let confirmed_round = leader.reached_by_majority(leader.round, |progress| progress.round);
+        let confirmed =
+            leader.pending_reads.partition_point(|(round, _)| self.config.rules.is_confirmed(*round, confirmed_round));
+        self.ready.reads.extend(leader.pending_reads.drain(..confirmed).map(|(_, token)| token));
     }
 }

@@ -60,7 +60,7 @@ pub(super) struct AppendEntries {
     pub leader_commit: Index,
     /// Extension (`reads.rs`): the reply repeats this number.
     pub round: u64,
-    /// Extension (`contradiction.rs`): the checksum of the leader's log up to `prev`.
+    /// Extension (`divergence.rs`): the checksum of the leader's log up to `prev`.
     pub checksum: Option<u32>,
 }
 
@@ -91,7 +91,7 @@ impl Refusal {
     /// Could a node that knows this leader give this refusal?
     pub fn agrees_with(&self, leader: Option<NodeId>) -> bool {
         match self {
-            Refusal::Redirect { leader: named } => leader == Some(*named),
+            Refusal::Redirect { leader: target } => leader == Some(*target),
             Refusal::NoLeader => leader.is_none(),
             _ => true,
         }
@@ -181,7 +181,7 @@ pub enum Effect {
 #[must_use]
 #[derive(Debug)]
 pub struct Ready {
-    overtaking: Vec<(NodeId, Message)>,
+    early_messages: Vec<(NodeId, Message)>,
     unsynced: Unsynced,
 }
 
@@ -190,18 +190,18 @@ pub struct Ready {
 #[derive(Debug)]
 pub struct Unsynced {
     batch: Option<Batch>,
-    rest: Gathered,
+    output: StepOutput,
 }
 
 impl Ready {
     /// What may be sent at once, and what may not.
     pub fn begin(self) -> (Vec<(NodeId, Message)>, Unsynced) {
-        (self.overtaking, self.unsynced)
+        (self.early_messages, self.unsynced)
     }
 
     /// What the step logs.
     pub(crate) fn events(&mut self) -> &mut Vec<Event> {
-        &mut self.unsynced.rest.events
+        &mut self.unsynced.output.events
     }
 }
 
@@ -213,13 +213,13 @@ impl Unsynced {
 
     /// The batch is on disk, or there is none: this may follow, in this order.
     pub fn synced(self) -> impl Iterator<Item = Effect> {
-        let Unsynced { batch, rest } = self;
+        let Unsynced { batch, output: rest } = self;
         let installs = batch.as_ref().and_then(|batch| batch.installs);
         let persisted = batch.map(|batch| Input::Persisted { batch: batch.number });
         // Events come before answers: an answer may log a CLIENT line, which must follow the events that led to the
         // answer.
         (installs.into_iter().map(Effect::Install))
-            .chain(Some(rest.gone).filter(|gone| !gone.is_empty()).map(Effect::Free))
+            .chain(Some(rest.compacted).filter(|compacted| !compacted.is_empty()).map(Effect::Free))
             .chain(rest.messages.into_iter().map(|(to, message)| Effect::Send(to, message)))
             .chain(rest.send_chunks.into_iter().map(Effect::SendChunk))
             .chain(rest.store_chunk.map(Effect::StoreChunk))
@@ -231,26 +231,26 @@ impl Unsynced {
             .chain(rest.election_timer.map(Effect::Election))
             .chain(rest.heartbeat_timer.map(Effect::Heartbeat))
             .chain(persisted.map(Effect::Step))
-            .chain(rest.goes_on.then_some(Effect::Step(Input::GoOn)))
+            .chain(rest.has_more_to_apply.then_some(Effect::Step(Input::GoOn)))
     }
 }
 
 /// What a step gathers while it works.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Gathered {
+pub(super) struct StepOutput {
     /// These may leave before the records are on disk, if all of the records are entries.
-    pub(super) overtaking: Vec<(NodeId, Message)>,
+    pub(super) early_messages: Vec<(NodeId, Message)>,
     pub(super) records: Vec<Record>,
     /// The leader's snapshot that this step installs.
     pub(super) installed: Option<SnapshotMeta>,
-    pub(super) gone: VecDeque<Entry>,
+    pub(super) compacted: VecDeque<Entry>,
     pub(super) messages: Vec<(NodeId, Message)>,
     pub(super) send_chunks: Vec<SendChunk>,
     pub(super) store_chunk: Option<StoreChunk>,
     pub(super) check_snapshot: Option<SnapshotMeta>,
     pub(super) committed: Vec<Committed>,
     /// More entries are committed than this step hands out.
-    pub(super) goes_on: bool,
+    pub(super) has_more_to_apply: bool,
     pub(super) reads: Vec<Token>,
     pub(super) refusals: Vec<(Token, Refusal)>,
     pub(super) events: Vec<Event>,
@@ -258,18 +258,18 @@ pub(super) struct Gathered {
     pub(super) heartbeat_timer: Option<HeartbeatTimer>,
 }
 
-impl Gathered {
+impl StepOutput {
     /// Closes the step, and numbers its batch if there are records.
-    pub(super) fn close(mut self, log: &mut Log) -> Ready {
+    pub(super) fn into_ready(mut self, log: &mut Log) -> Ready {
         let records = std::mem::take(&mut self.records);
         let batch = (!records.is_empty()).then(|| {
-            let number = log.writing(&records);
+            let number = log.start_batch(&records);
             Batch { number, records, installs: self.installed }
         });
-        if log.is_vital_under_way() {
-            self.messages.append(&mut self.overtaking);
+        if log.has_unsynced_metadata() {
+            self.messages.append(&mut self.early_messages);
         }
-        Ready { overtaking: std::mem::take(&mut self.overtaking), unsynced: Unsynced { batch, rest: self } }
+        Ready { early_messages: std::mem::take(&mut self.early_messages), unsynced: Unsynced { batch, output: self } }
     }
 }
 
@@ -283,11 +283,11 @@ impl Ready {
     }
 
     pub(crate) fn messages(&self) -> impl Iterator<Item = &(NodeId, Message)> {
-        self.overtaking.iter().chain(&self.unsynced.rest.messages)
+        self.early_messages.iter().chain(&self.unsynced.output.messages)
     }
 
     pub(crate) fn messages_mut(&mut self) -> impl Iterator<Item = &mut (NodeId, Message)> {
-        self.unsynced.rest.messages.iter_mut()
+        self.unsynced.output.messages.iter_mut()
     }
 }
 
@@ -295,7 +295,7 @@ impl Ready {
 #[cfg(feature = "client")]
 impl Unsynced {
     /// The messages, before the disk has what they promise: a bug that the simulation plants.
-    pub(crate) fn speak_before_sync(&mut self) -> Vec<(NodeId, Message)> {
-        std::mem::take(&mut self.rest.messages)
+    pub(crate) fn take_messages_before_sync(&mut self) -> Vec<(NodeId, Message)> {
+        std::mem::take(&mut self.output.messages)
     }
 }

@@ -4,7 +4,7 @@
 //! `self.config.rules` are the conditions in `rules.rs`. `report…` methods only print a log line. You can skip the
 //! calls that are marked "Extension": they are not in the paper.
 
-use super::progress::Urgency;
+use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};
 use super::state::{Raft, State};
 use crate::event::{Fact, Source};
@@ -17,7 +17,7 @@ impl Raft {
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
         let last_new_index = request.last_index();
-        // Extension (`contradiction.rs`): refuses a leader whose log differs from this node's committed entries.
+        // Extension (`divergence.rs`): refuses a leader whose log differs from this node's committed entries.
         let Some(request) = self.check_for_divergence(leader, request) else { return };
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
@@ -77,7 +77,7 @@ impl Raft {
     /// "If commitIndex > lastApplied: increment lastApplied, apply log\[lastApplied\] to state machine."
     ///
     /// The raft loop owns the state machine, and applies `ready.committed` before the next step.
-    pub(super) fn release_committed(&mut self) {
+    pub(super) fn apply_committed(&mut self) {
         // After a restart, millions of entries may be due. The limit keeps each step short.
         let (first, last) = (self.last_applied + 1, self.commit_index().min(self.last_applied + self.window.applied));
         self.report_committed(last);
@@ -87,13 +87,13 @@ impl Raft {
         for entry in self.log.range(first, last) {
             // The token identifies the client request that waits for this entry.
             let token = match &mut self.state {
-                State::Leader(leader) => leader.take_waiting(entry.id.index, entry.command.weight()),
+                State::Leader(leader) => leader.take_pending_write(entry.id.index, entry.command.weight()),
                 _ => None,
             };
             self.ready.committed.push(Committed { entry: entry.clone(), token });
         }
         self.last_applied = last;
-        self.ready.goes_on = last < self.commit_index();
+        self.ready.has_more_to_apply = last < self.commit_index();
         // Extension (`trust.rs`).
         self.apply_disk_entries(first, last);
     }
@@ -103,17 +103,17 @@ impl Raft {
 impl Raft {
     /// Makes `replicate` send a heartbeat: "upon election", and "during idle periods to prevent election timeouts".
     /// Unlike in the paper, the heartbeat timer also fires when the leader is not idle.
-    pub(super) fn heartbeat_due(&mut self) {
+    pub(super) fn schedule_heartbeat(&mut self) {
         if let State::Leader(leader) = &mut self.state {
-            leader.owes_heartbeat = true;
+            leader.heartbeat_due = true;
         }
     }
 
     /// "If command received from client: append entry to local log, respond after entry applied to state machine."
     pub(super) fn propose(&mut self, token: Token, command: Command) {
         let id = EntryId::new(self.log.last().index + 1, self.current_term());
-        let State::Leader(leader) = &mut self.state else { return self.refuse_without_lead(token) };
-        if !leader.add_waiting(id.index, token, command.weight()) {
+        let State::Leader(leader) = &mut self.state else { return self.redirect_to_leader(token) };
+        if !leader.add_pending_write(id.index, token, command.weight()) {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
         self.ready.records.push(self.log.append(Entry { id, command }));
@@ -121,13 +121,13 @@ impl Raft {
     }
 
     /// Redirects a client to the leader, if this node knows one (§8).
-    pub(super) fn refuse_without_lead(&mut self, token: Token) {
+    pub(super) fn redirect_to_leader(&mut self, token: Token) {
         let refusal = self.leader().map_or(Refusal::NoLeader, |leader| Refusal::Redirect { leader });
         self.ready.refusals.push((token, refusal));
     }
 
     /// Appends an entry that no client has sent, such as a new leader's no-op.
-    pub(super) fn append_own(&mut self, command: Command, source: Source) {
+    pub(super) fn append_internal_entry(&mut self, command: Command, source: Source) {
         let id = EntryId::new(self.log.last().index + 1, self.current_term());
         self.report_appended();
         self.append_entry(Entry { id, command }, source);
@@ -141,18 +141,18 @@ impl Raft {
         // Extension (`commit_delay.rs`): under load, a new commit index is sent with the next entry.
         let sends_commit = self.commit_delayed_until().is_none();
         let State::Leader(leader) = &mut self.state else { return };
-        let heartbeat = std::mem::take(&mut leader.owes_heartbeat);
+        let heartbeat = std::mem::take(&mut leader.heartbeat_due);
         // Extension (`reads.rs`): a read needs a new round of requests.
-        let asks = leader.start_round_if_needed();
-        let urgency = Urgency { heartbeat, sends_commit, asks, round: leader.round };
+        let starts_round = leader.start_round_if_needed();
+        let urgency = SendOptions { heartbeat, sends_commit, starts_round, round: leader.round };
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {
-                progress.heartbeat();
+                progress.on_heartbeat();
                 heartbeat_sent_to.push(follower);
             }
             if let Some(body) = progress.next_append(&self.log, leader_commit, urgency, self.window) {
-                self.ready.overtaking.push((follower, Message { term, body }));
+                self.ready.early_messages.push((follower, Message { term, body }));
             }
         }
         if !heartbeat_sent_to.is_empty() {
@@ -168,7 +168,7 @@ impl Raft {
         // Replies can arrive out of order, so neither index decreases.
         progress.match_index = progress.match_index.max(index);
         progress.next_index = progress.next_index.max(progress.match_index + 1);
-        progress.answered(self.now, round);
+        progress.record_reply(self.now, round);
         progress.update_flow(old_match_index, index, leader.round);
         self.report_replicated(follower, old_match_index, index);
     }
@@ -176,10 +176,10 @@ impl Raft {
     /// "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry."
     pub(super) fn on_rejected(&mut self, follower: NodeId, prev: EntryId, conflict: Conflict, round: u64) {
         let Some(progress) = self.state.progress(follower) else { return };
-        progress.answered(self.now, round);
-        // Extension (`contradiction.rs`): the follower's snapshot has replaced `prev`, so it asks for later entries.
+        progress.record_reply(self.now, round);
+        // Extension (`divergence.rs`): the follower's snapshot has replaced `prev`, so it asks for later entries.
         if conflict.index() > prev.index {
-            return self.compare_at(follower, prev.index, conflict.index() - 1);
+            return self.probe_after_follower_snapshot(follower, prev.index, conflict.index() - 1);
         }
         // Ignore an invalid hint (logs start at index 1), and the rejection of an earlier request.
         if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {

@@ -19,14 +19,14 @@ impl Raft {
         Duration::from_millis(self.now.as_millis().saturating_sub(then.as_millis()) as u64)
     }
 
-    pub(super) fn error(&mut self, text: String) {
+    pub(super) fn report_error(&mut self, text: String) {
         self.report(Fact::Error { text });
     }
 
     /// Logs an error that may repeat: the first time, then at growing intervals with a count.
-    pub(super) fn complain(&mut self, text: &str) {
-        if let Some(text) = self.output.complaints.say(self.now, text, text) {
-            self.error(text);
+    pub(super) fn report_repeated_error(&mut self, text: &str) {
+        if let Some(text) = self.output.repeated_errors.report(self.now, text, text) {
+            self.report_error(text);
         }
     }
 
@@ -34,7 +34,7 @@ impl Raft {
     pub(super) fn timeout_reason(&self) -> Reason {
         match &self.state {
             State::PreCandidate(tally) | State::Candidate(tally) => {
-                Reason::NoMajority { since: self.since(tally.began) }
+                Reason::NoMajority { since: self.since(tally.started_at) }
             }
             _ => Reason::NoHeartbeat { quiet: self.since(self.last_contact) },
         }
@@ -95,17 +95,17 @@ impl Raft {
         }
     }
 
-    /// Logs that the entries up to `through` are committed, unless it has done so. Committed entries that were in the
+    /// Logs that the entries up to `last` are committed, unless it has done so. Committed entries that were in the
     /// log when the node started share one line, because the node has logged them before.
-    pub(super) fn report_committed(&mut self, through: Index) {
+    pub(super) fn report_committed(&mut self, last: Index) {
         let first = self.output.logged_commit + 1;
-        let shown = self.log.recovered().min(self.commit_index());
-        if first <= shown {
-            let span = self.span(first, shown);
+        let last_recovered = self.log.recovered().min(self.commit_index());
+        if first <= last_recovered {
+            let span = self.span(first, last_recovered);
             self.report(Fact::Commit { span });
         }
-        self.report_entries(first.max(shown + 1), through, |span| Fact::Commit { span });
-        self.output.logged_commit = self.output.logged_commit.max(shown).max(through);
+        self.report_entries(first.max(last_recovered + 1), last, |span| Fact::Commit { span });
+        self.output.logged_commit = self.output.logged_commit.max(last_recovered).max(last);
     }
 
     /// Logs one line for each entry.
@@ -119,7 +119,7 @@ impl Raft {
     /// does this only while its standard output cannot keep up.
     pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
         ready.events().dedup_by(|next, event| {
-            let is_alike = (event.term, event.role) == (next.term, next.role);
+            let is_same_role = (event.term, event.role) == (next.term, next.role);
             let (range, next) = match (&mut event.fact, &next.fact) {
                 (Fact::Commit { span }, Fact::Commit { span: next }) => (span, next),
                 (Fact::Append { span, source }, Fact::Append { span: next, source: same }) if source == same => {
@@ -129,11 +129,12 @@ impl Raft {
             };
             // A range needs the log's checksum, and the same step may have removed the entry again.
             let last = next.last;
-            let merges = is_alike && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
-            if merges {
+            let can_merge =
+                is_same_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
+            if can_merge {
                 (range.last, range.closing, range.sum) = (last, next.closing.clone(), Some(self.log.sum(last.index)));
             }
-            merges
+            can_merge
         });
     }
 

@@ -30,8 +30,8 @@ pub trait Rules: TrustRules {
     // Terms (§5.1).
 
     /// A message of an older term says nothing about the current one.
-    fn is_stale(&self, message: &Message, current: Term) -> bool {
-        message.term < current
+    fn is_stale(&self, message: &Message, current_term: Term) -> bool {
+        message.term < current_term
     }
 
     /// The answer to a stale request; a stale answer gets none. The answer carries the current term, which deposes the
@@ -65,14 +65,14 @@ pub trait Rules: TrustRules {
 
     /// A node that heard its leader within two heartbeats grants no pre-vote (thesis §9.6). A real RequestVote is not
     /// refused for this: a majority that has lost its leader must be able to elect another.
-    fn heard_lately(&self, quiet: Duration, heartbeat_interval: Duration) -> bool {
-        quiet < 2 * heartbeat_interval
+    fn heard_lately(&self, elapsed: Duration, heartbeat_interval: Duration) -> bool {
+        elapsed < 2 * heartbeat_interval
     }
 
-    /// How long a leader may still lead without another answer, when no majority has answered for `quiet`. `None`: no
+    /// How long a leader may still lead without another answer, when no majority has answered for `elapsed`. `None`: no
     /// longer, another leader may have replaced it (check-quorum, thesis §6.2).
-    fn may_lead_for(&self, quiet: Duration, patience: Duration) -> Option<Duration> {
-        patience.checked_sub(quiet).filter(|left| !left.is_zero())
+    fn may_lead_for(&self, elapsed: Duration, timeout: Duration) -> Option<Duration> {
+        timeout.checked_sub(elapsed).filter(|remaining| !remaining.is_zero())
     }
 
     // Replication (§5.3).
@@ -84,7 +84,7 @@ pub trait Rules: TrustRules {
     }
 
     /// Log Matching does not hold for nodes that were started from copies of different ages. So a follower also
-    /// compares the contents of the logs, not only the ids (see `contradiction.rs`).
+    /// compares the contents of the logs, not only the ids (see `divergence.rs`).
     fn compares_contents(&self) -> bool {
         true
     }
@@ -105,33 +105,33 @@ pub trait Rules: TrustRules {
 
     /// A leader counts copies only of an entry of its own term. When it commits that entry, it commits all entries
     /// before it. Figure 8 shows why copies of an older entry do not count.
-    fn may_commit(&self, entry: Term, current: Term) -> bool {
-        entry == current
+    fn may_commit(&self, entry_term: Term, current_term: Term) -> bool {
+        entry_term == current_term
     }
 
     /// A follower commits what the leader has committed, but no more than the message proved. Its commit index never
     /// falls.
-    fn follower_commit(&self, before: Index, leader_commit: Index, matched: Index) -> Index {
-        before.max(leader_commit.min(matched))
+    fn follower_commit(&self, commit_index: Index, leader_commit: Index, last_new_index: Index) -> Index {
+        commit_index.max(leader_commit.min(last_new_index))
     }
 
     // Reads (thesis §6.4).
 
     /// A read waits for a round that begins after the read came.
-    fn read_round(&self, begun: u64) -> u64 {
-        begun + 1
+    fn read_round(&self, current_round: u64) -> u64 {
+        current_round + 1
     }
 
     /// The leader has the answers of a majority to the round or a later one: no other leader was elected before the
     /// read came.
-    fn is_confirmed(&self, round: u64, answered: u64) -> bool {
-        round <= answered
+    fn is_confirmed(&self, round: u64, replied_round: u64) -> bool {
+        round <= replied_round
     }
 
     /// A leader answers reads once an entry of its own term is committed. Before that it does not know
     /// which entries are committed (§8).
-    fn knows_committed(&self, last_committed: Term, current: Term) -> bool {
-        last_committed == current
+    fn knows_committed(&self, last_committed_term: Term, current_term: Term) -> bool {
+        last_committed_term == current_term
     }
 
     // Snapshots (§7, Figure 13).
@@ -148,7 +148,7 @@ mod tests {
 
     /// A leader may miss one heartbeat. A story or a planted bug tests each of the other rules.
     #[test]
-    fn a_leader_is_forgotten_after_two_heartbeats() {
+    fn leader_contact_expires_after_two_heartbeats() {
         let second = Duration::from_secs(1);
         assert!(Paper.heard_lately(3 * second, 2 * second) && !Paper.heard_lately(4 * second, 2 * second));
     }

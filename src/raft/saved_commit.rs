@@ -2,7 +2,7 @@
 //!
 //! In Figure 2 the commit index is volatile, and here too it starts at the snapshot. But a node also saves its last
 //! committed entry in the file `committed`. After a restart, it uses that entry to refuse a conflicting log
-//! (`contradiction.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to answer local reads.
+//! (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to answer local reads.
 
 use super::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
@@ -11,11 +11,11 @@ impl Raft {
     /// Before its start this node knew that the log was committed through `last`, with this checksum. Call it before
     /// the first step. If the log lacks that entry, the node waits for it, and the first step logs that. An entry
     /// before the end of the snapshot is outdated, and is ignored.
-    pub fn remember_committed(&mut self, last: EntryId, sum: u32) {
-        if self.log.contains(last, sum) {
+    pub fn remember_committed(&mut self, last: EntryId, checksum: u32) {
+        if self.log.contains(last, checksum) {
             self.saved_commit = SavedCommit::Through(last.index);
         } else if last.index > self.log.base().index {
-            self.wait_for_entry(last, sum);
+            self.wait_for_entry(last, checksum);
         }
     }
 
@@ -30,18 +30,18 @@ impl Raft {
     /// The entries that are known to be committed, after the last applied one. None, if a snapshot that is not in place
     /// yet holds the next one.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
-        let through = if applied < self.log.base().index { 0 } else { self.known_committed() };
-        self.log.range(applied + 1, through)
+        let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
+        self.log.range(applied + 1, last)
     }
 
     /// Why a local read could deny data that the cluster has; `None`: it may be answered.
-    pub(crate) fn why_not_readable(&self) -> Option<String> {
+    pub(crate) fn local_read_error(&self) -> Option<String> {
         match &self.saved_commit {
-            _ if self.trust.is_rejected(self.leader(), self.log.about_disks()) => {
+            _ if self.trust.is_rejected(self.leader(), self.log.disk_entries()) => {
                 Some("the cluster does not trust its disk".into())
             }
             // No leader will repair this log, and its data may exist nowhere else.
-            _ if self.contradiction.is_some() => None,
+            _ if self.diverged_at.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
             SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
             SavedCommit::Through(_) => None,

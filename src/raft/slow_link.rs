@@ -10,10 +10,11 @@ use crate::types::{Hello, NodeId, Term};
 impl Raft {
     /// A message from a leader is partly received. Only its sender and term are known. One from an older term does not
     /// delay an election.
-    pub(super) fn on_arriving(&mut self, hello: &Hello, term: Term) {
+    pub(super) fn on_partial_message(&mut self, hello: &Hello, term: Term) {
         let from = hello.node;
-        let may_lead = self.peers().contains(&from) && self.leader().is_none_or(|leader| leader == from);
-        if term == self.current_term() && may_lead && self.check_sender(hello, None) && self.accept_leader(from) {
+        let could_be_leader = self.peers().contains(&from) && self.leader().is_none_or(|leader| leader == from);
+        if term == self.current_term() && could_be_leader && self.check_sender(hello, None) && self.accept_leader(from)
+        {
             self.send(from, Body::Receiving);
         }
     }
@@ -21,7 +22,7 @@ impl Raft {
     /// The follower is alive, but cannot reply before it has the complete request.
     pub(super) fn on_receiving(&mut self, follower: NodeId) {
         if let Some(progress) = self.state.progress(follower) {
-            progress.receiving(self.now);
+            progress.on_receiving(self.now);
         }
     }
 }

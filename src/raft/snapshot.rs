@@ -44,114 +44,115 @@ impl Raft {
     /// InstallSnapshot at a follower (Figure 13).
     pub(super) fn on_install_snapshot(&mut self, from: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
-            return self.has_committed(from, meta);
+            return self.on_committed_snapshot(from, meta);
         }
-        if self.contradiction.is_some() && self.broken == Some(meta) {
-            return self.refuse_log(from, meta.last, "");
+        if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
+            return self.refuse_leader_log(from, meta.last, "");
         }
         if meta.last.term > self.current_term() || offset.saturating_add(data.len() as u64) > meta.bytes {
-            return self.error(format!(
+            return self.report_error(format!(
                 "install-snapshot from {from}: invalid chunk for the snapshot through {}; ignored",
                 meta.last
             ));
         }
-        let known = self.incoming.as_ref().is_some_and(|incoming| incoming.meta == meta);
-        if !known && offset == 0 && !data.is_empty() {
+        let is_known = self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta);
+        if !is_known && offset == 0 && !data.is_empty() {
             let text = format!("receiving through {} from leader {from}: {} bytes", meta.last, meta.bytes);
             self.report(Fact::Snapshot { text });
-            self.incoming = Some(IncomingSnapshot { meta, through: 0, storing: None });
+            self.incoming_snapshot = Some(IncomingSnapshot { meta, stored_bytes: 0, pending_chunk_end: None });
         }
-        let through = match &mut self.incoming {
+        let stored_bytes = match &mut self.incoming_snapshot {
             Some(incoming) if incoming.meta == meta => {
-                if incoming.storing.is_some() || self.ready.store_chunk.is_some() {
+                if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
                     // An earlier piece is still being stored; the answer follows when that is done.
                     return;
                 }
-                if offset == incoming.through && !data.is_empty() {
-                    incoming.storing = Some(offset + data.len() as u64);
+                if offset == incoming.stored_bytes && !data.is_empty() {
+                    incoming.pending_chunk_end = Some(offset + data.len() as u64);
                     self.ready.store_chunk = Some(StoreChunk { meta, offset, data });
                     return;
                 }
-                incoming.through
+                incoming.stored_bytes
             }
             _ => 0,
         };
-        self.send(from, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through });
+        self.send(from, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
     }
 
     /// This node has committed as much as the leader's snapshot holds. Is it the same?
-    fn has_committed(&mut self, from: NodeId, SnapshotMeta { last, sum, .. }: SnapshotMeta) {
-        let compares = self.config.rules.compares_contents();
-        if compares && last.index < self.log.base().index {
-            self.ask_from_snapshot(from, last, 0);
-        } else if !compares || self.log.contains(last, sum) {
+    fn on_committed_snapshot(&mut self, from: NodeId, SnapshotMeta { last, sum, .. }: SnapshotMeta) {
+        let compares_contents = self.config.rules.compares_contents();
+        if compares_contents && last.index < self.log.base().index {
+            self.request_entries_after_snapshot(from, last, 0);
+        } else if !compares_contents || self.log.contains(last, sum) {
             self.send_matched(from, last.index, 0);
         } else {
-            self.refuse_log(from, last, &self.difference(last));
+            self.refuse_leader_log(from, last, &self.describe_divergence(last));
         }
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, from: NodeId, last: EntryId, crc: u32, through: u64) {
+    pub(super) fn on_chunk_ack(&mut self, from: NodeId, last: EntryId, crc: u32, stored_bytes: u64) {
         let Some(progress) = self.state.progress(from) else { return };
-        progress.last_ack = self.now;
-        if progress.taken(last, crc, through, self.window) {
+        progress.last_contact = self.now;
+        if progress.on_chunk_ack(last, crc, stored_bytes, self.window) {
             self.ready.check_snapshot = self.snapshot;
         }
     }
 
-    pub(super) fn chunk_stored(&mut self, meta: SnapshotMeta, stored: u64) {
+    pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored: u64) {
         // If another leader's snapshot came in between, this one has begun again: the end of an old piece does not
         // count.
-        let is_awaited = |incoming: &&mut IncomingSnapshot| incoming.meta == meta && incoming.storing == Some(stored);
-        let Some(incoming) = self.incoming.as_mut().filter(is_awaited) else { return };
-        (incoming.through, incoming.storing) = (stored, None);
-        self.report_taken(meta, stored);
+        let is_awaited =
+            |incoming: &&mut IncomingSnapshot| incoming.meta == meta && incoming.pending_chunk_end == Some(stored);
+        let Some(incoming) = self.incoming_snapshot.as_mut().filter(is_awaited) else { return };
+        (incoming.stored_bytes, incoming.pending_chunk_end) = (stored, None);
+        self.send_chunk_ack(meta, stored);
     }
 
-    fn report_taken(&mut self, meta: SnapshotMeta, through: u64) {
+    fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         if let State::Follower { leader: Some(leader) } = self.state {
-            self.send(leader, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through });
+            self.send(leader, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
         }
     }
 
-    pub(super) fn snapshot_broken(&mut self, meta: SnapshotMeta, why: String) {
-        if self.incoming.take_if(|incoming| incoming.meta == meta).is_some() {
+    pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, why: String) {
+        if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_some() {
             // The leader sends it again, and verifies its own file. Until that helps, the same snapshot may fail many
             // times.
-            if self.broken.replace(meta) != Some(meta) {
-                self.error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
+            if self.discarded_snapshot.replace(meta) != Some(meta) {
+                self.report_error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
             }
-            self.report_taken(meta, 0);
+            self.send_chunk_ack(meta, 0);
         }
     }
 
     /// The snapshot is whole. It replaces everything through its last entry; term and vote stay (Figure 13, steps 6 to
     /// 8).
-    pub(super) fn snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, goes_on: bool) {
-        if self.incoming.take_if(|incoming| incoming.meta == meta).is_none() {
+    pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
+        if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_none() {
             return;
         }
         // A node that knows no leader ignores it; the next leader will send it again.
         let State::Follower { leader: Some(from) } = self.state else { return };
         if meta.last.index <= self.known_committed() {
-            return self.has_committed(from, meta);
+            return self.on_committed_snapshot(from, meta);
         }
-        if !goes_on && self.config.rules.compares_contents() {
-            self.broken = Some(meta);
-            let difference = format!("its snapshot through {} lacks entries that are committed here", meta.last);
-            return self.refuse_log(from, meta.last, &difference);
+        if !extends_state && self.config.rules.compares_contents() {
+            self.discarded_snapshot = Some(meta);
+            let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
+            return self.refuse_leader_log(from, meta.last, &description);
         }
         let SnapshotMeta { last, sum, bytes, .. } = meta;
         let mine = self.log.id(last.index).filter(|_| self.log.sum(last.index) == sum);
         let keeps_tail = self.config.rules.keeps_tail(last, mine);
-        self.ready.gone = self.log.install(last, sum, keeps_tail);
+        self.ready.compacted = self.log.install(last, sum, keeps_tail);
         self.set_commit_index(last.index);
         self.leader_commit = self.leader_commit.max(last.index);
         (self.last_applied, self.output.logged_commit) = (last.index, last.index);
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
         self.report(Fact::Installed { last, sum, bytes, from });
-        self.adopt_identity(self.config.rules.installed_identity(self.identity(), identity));
+        self.update_identity(self.config.rules.installed_identity(self.identity(), identity));
         self.send_matched(from, last.index, 0);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::leader::Leader;
 use super::log::Log;
 use super::progress::Progress;
-use super::ready::{ElectionTimer, Gathered, HeartbeatTimer, Ready, Refusal};
+use super::ready::{ElectionTimer, HeartbeatTimer, Ready, Refusal, StepOutput};
 use super::rules::Rules;
 use crate::event::repeats::Complaints;
 use crate::event::{Fact, PeerState, Reason, StartSettings};
@@ -42,7 +42,7 @@ pub struct Raft {
     /// The time of the current step.
     pub(super) now: Duration,
     /// The results of the current step so far.
-    pub(super) ready: Gathered,
+    pub(super) ready: StepOutput,
     /// Limits how much one step sends and applies.
     pub(super) window: Window,
     /// The last known state of each peer's connection. A peer that is not in the map counts as reachable.
@@ -56,17 +56,17 @@ pub struct Raft {
     // Snapshots (§7).
     /// The snapshot that replaces the log up to its base.
     pub(super) snapshot: Option<SnapshotMeta>,
-    pub(super) incoming: Option<IncomingSnapshot>,
+    pub(super) incoming_snapshot: Option<IncomingSnapshot>,
     /// The last snapshot from a leader that this node discarded. Discarding it again is not logged.
-    pub(super) broken: Option<SnapshotMeta>,
+    pub(super) discarded_snapshot: Option<SnapshotMeta>,
 
     // Extensions.
     pub(super) trust: Trust,
     pub(super) saved_commit: SavedCommit,
-    /// A leader's log has diverged from this one at or before this index (`contradiction.rs`).
-    pub(super) contradiction: Option<Index>,
+    /// A leader's log has diverged from this one at or before this index (`divergence.rs`).
+    pub(super) diverged_at: Option<Index>,
     /// Detects a high rate of client appends (`commit_delay.rs`).
-    pub(super) appends: Burst,
+    pub(super) append_rate: Burst,
 }
 
 /// State that only the log lines need (`report.rs`). No decision depends on it.
@@ -78,7 +78,7 @@ pub struct LogOutput {
     pub logged_commit: Index,
     /// When the election timer will fire. A voter logs how much time it had left.
     pub election_deadline: Option<Duration>,
-    pub complaints: Complaints,
+    pub repeated_errors: Complaints,
 }
 
 /// What a node knows from its start and never changes.
@@ -118,13 +118,13 @@ pub enum State {
 pub struct Tally {
     /// Has each node granted its vote?
     pub ballots: BTreeMap<NodeId, bool>,
-    pub began: Duration,
+    pub started_at: Duration,
 }
 
 impl Tally {
     /// A round begins with the candidate's own vote alone.
-    pub fn new(own: NodeId, began: Duration) -> Tally {
-        Tally { ballots: BTreeMap::from([(own, true)]), began }
+    pub fn new(candidate: NodeId, started_at: Duration) -> Tally {
+        Tally { ballots: BTreeMap::from([(candidate, true)]), started_at }
     }
 
     /// Records a reply. Returns false if it is a duplicate.
@@ -161,9 +161,9 @@ impl State {
 pub struct IncomingSnapshot {
     pub meta: SnapshotMeta,
     /// How many bytes are stored.
-    pub through: u64,
+    pub stored_bytes: u64,
     /// Where the piece ends that is being stored now, in bytes; `None`: none is. The node takes one piece at a time.
-    pub storing: Option<u64>,
+    pub pending_chunk_end: Option<u64>,
 }
 
 /// What the file `committed` says about the log (`saved_commit.rs`).
@@ -181,7 +181,7 @@ pub enum SavedCommit {
 pub struct MissingEntry {
     pub id: EntryId,
     /// The checksum of the log through it.
-    pub sum: u32,
+    pub checksum: u32,
     /// The peers whose last vote request has shown that they do not have it either.
     pub peers_without: BTreeSet<NodeId>,
     pub is_logged: bool,
@@ -211,7 +211,7 @@ impl Raft {
         let base = persistent.base;
         assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
-        let own = Hello { node: config.id, size: config.size, cluster: None, disk };
+        let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
         let mut raft = Raft {
             now,
             current_term: persistent.current_term,
@@ -222,17 +222,17 @@ impl Raft {
             last_applied: base.index,
             output: LogOutput { logged_commit: base.index, ..LogOutput::default() },
             snapshot,
-            incoming: None,
-            broken: None,
+            incoming_snapshot: None,
+            discarded_snapshot: None,
             state: State::Follower { leader: None },
             saved_commit: SavedCommit::Unknown,
-            contradiction: None,
+            diverged_at: None,
             last_contact: now,
-            trust: Trust::new(own, persistent.identity, config.rules),
+            trust: Trust::new(hello, persistent.identity, config.rules),
             links: BTreeMap::new(),
-            appends: Burst::new(BURST_APPENDS, COMMIT_DELAY),
+            append_rate: Burst::new(BURST_APPENDS, COMMIT_DELAY),
             window: Window::default(),
-            ready: Gathered::default(),
+            ready: StepOutput::default(),
             config,
         };
         let last = raft.log.last();
@@ -241,7 +241,7 @@ impl Raft {
         let settings = raft.config.settings.clone();
         raft.report(Fact::Start { size, settings, new_disk, snapshot: base, last, sum, disk: Some(disk) });
         raft.reset_election_timer();
-        let ready = std::mem::take(&mut raft.ready).close(&mut raft.log);
+        let ready = std::mem::take(&mut raft.ready).into_ready(&mut raft.log);
         (raft, ready)
     }
 
@@ -293,8 +293,8 @@ impl Raft {
 
     /// Changes term and vote: in memory and on disk, in one record.
     pub(super) fn set_term_and_vote(&mut self, term: Term, voted_for: Option<NodeId>) {
-        let first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
-        assert!(term > self.current_term || first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
+        let is_first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
+        assert!(term > self.current_term || is_first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
         self.current_term = term;
         self.voted_for = voted_for;
         self.ready.records.push(Record::Vote { term, voted_for });
@@ -306,12 +306,12 @@ impl Raft {
     pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: Reason) {
         self.report_appended();
         let from = self.role();
-        let before = std::mem::replace(&mut self.state, State::Follower { leader });
-        if let State::Leader(leader) = before {
+        let old_state = std::mem::replace(&mut self.state, State::Follower { leader });
+        if let State::Leader(leader) = old_state {
             let unknown = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
-            self.ready.refusals.extend(leader.waiting.into_iter().map(|(index, token)| (token, unknown(index))));
+            self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, unknown(index))));
             // A read changes nothing, so its client may ask again.
-            self.ready.refusals.extend(leader.reads.into_iter().map(|(_, token)| (token, Refusal::NoLeader)));
+            self.ready.refusals.extend(leader.pending_reads.into_iter().map(|(_, token)| (token, Refusal::NoLeader)));
             self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
             self.last_contact = self.now;
             self.reset_election_timer();
@@ -326,8 +326,8 @@ impl Raft {
     pub(super) fn change_role(&mut self, state: State, why: Reason) {
         let from = self.role();
         self.state = state;
-        let again = from == Role::PreCandidate && self.role() == from;
-        self.report(if again { Fact::AskedAgain { why } } else { Fact::State { from, why } });
+        let is_retry = from == Role::PreCandidate && self.role() == from;
+        self.report(if is_retry { Fact::AskedAgain { why } } else { Fact::State { from, why } });
     }
 
     /// Restarts the election timer with a new timeout. This gives only the range: `RaftTimers::set_election` in

@@ -25,19 +25,19 @@ impl Raft {
 
     /// The nodes that this one does not trust, and why.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
-        let mut all = self.trust.untrusted(self.log.about_disks());
-        if self.contradiction.is_some() {
-            all.retain(|(node, _)| *node != self.config.id);
-            all.push((self.config.id, Distrust::OtherCluster));
+        let mut nodes = self.trust.untrusted(self.log.disk_entries());
+        if self.diverged_at.is_some() {
+            nodes.retain(|(node, _)| *node != self.config.id);
+            nodes.push((self.config.id, Distrust::OtherCluster));
         }
-        all
+        nodes
     }
 
     /// How long ago this node last heard its leader, or as leader a majority. `None` without a leader.
-    pub fn heard(&self) -> Option<Duration> {
+    pub fn time_since_contact(&self) -> Option<Duration> {
         match &self.state {
             State::Follower { leader: Some(_) } => Some(self.now.saturating_sub(self.last_contact)),
-            State::Leader(leader) => Some(self.now.saturating_sub(leader.majority_ack(self.now))),
+            State::Leader(leader) => Some(self.now.saturating_sub(leader.last_majority_contact(self.now))),
             _ => None,
         }
     }

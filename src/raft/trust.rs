@@ -20,14 +20,14 @@ impl Raft {
 
     /// The disk of the process that this step answers; `None`: no trusted process of the peer was heard yet. If the
     /// peer has come back with another disk, it must not get these answers.
-    pub fn answers_are_for(&self, peer: NodeId) -> Option<DiskId> {
-        self.trust.answers_are_for(peer)
+    pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
+        self.trust.last_trusted_disk_of(peer)
     }
 
     /// Is the sender trusted? If not, it is told so, and what it says changes nothing.
     pub(super) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let node = from.node;
-        match self.trust.hear(from, message, self.log.about_disks()) {
+        match self.trust.check_sender(from, message, self.log.disk_entries()) {
             Standing::Trusted => true,
             Standing::Replaced => {
                 // The peer has come back with another disk. A vote for the old process must not elect the new one.
@@ -35,7 +35,7 @@ impl Raft {
                 true
             }
             Standing::Untrusted { complaint, refuse } => {
-                complaint.iter().for_each(|complaint| self.complain(complaint));
+                complaint.iter().for_each(|error| self.report_repeated_error(error));
                 refuse.into_iter().for_each(|disk| self.send(node, Body::Refused { disk }));
                 false
             }
@@ -44,7 +44,7 @@ impl Raft {
 
     /// A connection with the peer was opened, and this is its hello.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
-        self.trust.forget(hello.node);
+        self.trust.on_disconnect(hello.node);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
@@ -52,26 +52,26 @@ impl Raft {
 
     /// The peer does not trust this node's disk.
     pub(super) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
-        let Some((complaint, waits)) = self.trust.refused(from, disk, self.log.about_disks()) else { return };
-        self.complain(&complaint);
-        if waits {
-            self.follow_without_vote();
+        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.disk_entries()) else { return };
+        self.report_repeated_error(&error);
+        if must_step_down {
+            self.step_down_if_ineligible();
         }
     }
 
     /// Steps down if this node may not vote in this term: a candidate or leader has voted for itself, and that vote
     /// does not count.
-    fn follow_without_vote(&mut self) {
+    fn step_down_if_ineligible(&mut self) {
         if self.role() != Role::Follower
-            && let Err(why) = self.may_vote_in(self.current_term())
+            && let Err(why) = self.check_may_vote(self.current_term())
         {
             self.become_follower(None, why);
         }
     }
 
     /// May this node vote in `term`, for itself or another?
-    fn may_vote_in(&self, term: Term) -> Result<(), Reason> {
-        self.trust.may_vote_in(term, self.log.about_disks())
+    fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
+        self.trust.may_vote_in(term, self.log.disk_entries())
     }
 
     /// Denies a vote that is unsafe because this node has lost its disk, or a committed entry (`missing_entry.rs`).
@@ -85,14 +85,14 @@ impl Raft {
         disk: Option<DiskId>,
     ) -> Result<(), Reason> {
         if disk != Some(self.config.disk) {
-            self.may_vote_in(term)?;
+            self.check_may_vote(term)?;
         }
         self.check_against_missing_entry(last_log)
     }
 
     /// Returns true if this node must not start an election, because it has lost its disk or a committed entry.
     pub(super) fn has_lost_data(&self) -> bool {
-        self.missing_entry().is_some() || self.may_vote_in(self.current_term() + 1).is_err()
+        self.missing_entry().is_some() || self.check_may_vote(self.current_term() + 1).is_err()
     }
 
     /// Handles an election timeout without an election. The leader seems to be down, so clients are no longer
@@ -108,35 +108,35 @@ impl Raft {
 
     /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
     pub(super) fn apply_disk_entries(&mut self, first: Index, last: Index) {
-        if let Some(identity) = self.trust.committed(first, last, self.log.about_disks()) {
-            self.adopt_identity(identity);
+        if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.disk_entries()) {
+            self.update_identity(identity);
         }
     }
 
     /// The entry that names the disks that no entry has named, if there are any.
-    pub(super) fn names(&self) -> Option<Command> {
-        self.trust.names(self.log.about_disks())
+    pub(super) fn disks_to_register(&self) -> Option<Command> {
+        self.trust.disks_to_register(self.log.disk_entries())
     }
 
     /// A leader names the disks that no entry has named.
-    pub(super) fn name_disks(&mut self) {
+    pub(super) fn register_disks(&mut self) {
         let State::Leader(_) = self.state else { return };
-        let Some(names) = self.names() else { return };
-        self.append_own(names, Source::NamesDisks);
+        let Some(command) = self.disks_to_register() else { return };
+        self.append_internal_entry(command, Source::NamesDisks);
     }
 
     /// A client wants the node to be trusted with the disk that it has come back with.
-    pub(super) fn readmit(&mut self, token: Token, node: NodeId) {
-        let leads = self.role() == Role::Leader;
-        let refusal = match self.trust.readmission(node, leads, self.log.about_disks()) {
-            Readmission::AskLeader => return self.refuse_without_lead(token),
+    pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
+        let is_leader = self.role() == Role::Leader;
+        let refusal = match self.trust.readmission(node, is_leader, self.log.disk_entries()) {
+            Readmission::AskLeader => return self.redirect_to_leader(token),
             Readmission::NotRefused => Refusal::NotRefused { node },
             Readmission::Cannot(why) => Refusal::CannotReadmit { why },
             Readmission::With(disk) => {
                 let before = self.log.last();
                 self.propose(token, Command::Readmit { node, disk });
                 if self.log.last() != before {
-                    self.forget_copies(node);
+                    self.reset_progress(node);
                 }
                 return;
             }
@@ -145,22 +145,22 @@ impl Raft {
     }
 
     /// The node has nothing of what its lost disk had acknowledged.
-    fn forget_copies(&mut self, node: NodeId) {
+    fn reset_progress(&mut self, node: NodeId) {
         if let Some(progress) = self.state.progress(node) {
-            progress.forget_copies();
+            progress.reset_match();
             progress.probe(self.log.last().index + 1);
         }
     }
 
     /// Takes over `identity`: what is known of cluster and disks after entries about them were committed, or a snapshot
     /// was installed.
-    pub(super) fn adopt_identity(&mut self, identity: Identity) {
-        let Some(readmitted) = self.trust.adopt(identity, self.log.about_disks()) else { return };
+    pub(super) fn update_identity(&mut self, identity: Identity) {
+        let Some(readmitted) = self.trust.update_identity(identity, self.log.disk_entries()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, Disk { id: disk, since: by }) in readmitted {
             self.report(Fact::Readmitted { peer, by, disk });
-            self.forget_copies(peer);
+            self.reset_progress(peer);
         }
-        self.follow_without_vote();
+        self.step_down_if_ineligible();
     }
 }

@@ -12,15 +12,15 @@ const MAX_TERM_JUMP: Term = 1_000_000_000;
 
 impl Raft {
     /// Passes a message on to `receive` if its sender is a trusted peer, and its term is plausible.
-    pub(super) fn admit(&mut self, hello: &Hello, message: Message) {
+    pub(super) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
-            return self.error(format!("message from {from}, which is not a peer in this cluster; ignored"));
+            return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
         }
         let trusted = self.check_sender(hello, Some(&message));
         let Some(message) = self.config.rules.heeds(message, trusted) else { return };
         if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
-            return self.error(format!(
+            return self.report_error(format!(
                 "{from} reports t{}, which is impossibly far ahead of t{}; ignored. Stop whatever sends it",
                 message.term,
                 self.current_term()
@@ -28,7 +28,7 @@ impl Raft {
         }
         match message.body {
             Body::Refused { disk } => self.on_refused(from, disk),
-            _ => self.receive(from, message),
+            _ => self.on_message(from, message),
         }
     }
 
@@ -37,7 +37,7 @@ impl Raft {
         let term = self.current_term();
         for &Entry { id, .. } in entries {
             if id.index != prev.index + 1 || id.term < prev.term || id.term > term {
-                self.error(format!("append-entries from {leader}: entry {id} after {prev} in t{term}; ignored"));
+                self.report_error(format!("append-entries from {leader}: entry {id} after {prev} in t{term}; ignored"));
                 return false;
             }
             prev = id;
@@ -49,7 +49,7 @@ impl Raft {
     pub(super) fn validate_reply(&mut self, from: NodeId, body: &Body) -> bool {
         let State::Leader(leader) = &self.state else { return true };
         let (last, last_round) = (self.log.last().index, leader.round);
-        self.error(match *body {
+        self.report_error(match *body {
             Body::Matched { index, round } if index > last || round > last_round => format!(
                 "{from} acknowledges index {index} and round {round}, but the last index is {last} and the last \
                  round is {last_round}"

@@ -20,17 +20,17 @@ pub struct LocalReads {
 
 impl LocalReads {
     /// Returns the reply to a local `log`, `get` or `keys`. For `since_contact`, see [`questions::page`].
-    pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, heard: Option<Duration>) -> Lines {
-        if let Some(why) = raft.why_not_readable() {
-            return Box::new(iter::once(Answer::not_ready(&why)));
+    pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
+        if let Some(reason) = raft.local_read_error() {
+            return Box::new(iter::once(Answer::not_ready(&reason)));
         }
         if store.last_applied() >= raft.known_committed() {
-            return questions::page(request, store, heard);
+            return questions::page(request, store, since_contact);
         }
         drop(self.take_outdated(store));
         let ahead = self.ahead.get_or_insert_with(|| store.clone());
         raft.committed_after(ahead.last_applied()).for_each(|entry| _ = ahead.apply(entry));
-        questions::page(request, ahead, heard)
+        questions::page(request, ahead, since_contact)
     }
 
     /// Removes and returns the copy once the store has caught up. It may be large, so the caller decides where to free

@@ -31,12 +31,12 @@ pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Requests<C> {
     cluster: Cluster,
-    waiting: BTreeMap<Token, Waiting<C>>,
+    pending: BTreeMap<Token, Pending<C>>,
     last_token: Token,
 }
 
 #[derive(Debug)]
-struct Waiting<C> {
+struct Pending<C> {
     client: C,
     request: Request,
     since: Duration,
@@ -66,10 +66,10 @@ pub struct ClientLine {
     pub text: String,
 }
 
-impl<C> Waiting<C> {
+impl<C> Pending<C> {
     fn respond(self, answer: Answer, outcome: Option<String>) -> Response<C> {
         let line = outcome.map(|outcome| {
-            let text = format!("{} {outcome}", named(&self.request));
+            let text = format!("{} {outcome}", describe(&self.request));
             let about = match &answer {
                 // Each retry gets a new entry ID, so exclude it from the key.
                 Answer::Unknown { id, .. } => text.replace(&id.to_string(), ""),
@@ -83,11 +83,11 @@ impl<C> Waiting<C> {
 
 impl<C> Requests<C> {
     pub fn new(cluster: Cluster) -> Requests<C> {
-        Requests { cluster, waiting: BTreeMap::new(), last_token: 0 }
+        Requests { cluster, pending: BTreeMap::new(), last_token: 0 }
     }
 
     /// Routes a request, and records it as pending if the algorithm must process it.
-    pub fn take(&mut self, request: Request, client: C, now: Duration) -> Asked<C> {
+    pub fn submit(&mut self, request: Request, client: C, now: Duration) -> Asked<C> {
         let token = self.last_token + 1;
         let input = match &request {
             Request::Append { session, text } => {
@@ -101,48 +101,48 @@ impl<C> Requests<C> {
             _ => return Asked::Node(request, client),
         };
         self.last_token = token;
-        self.waiting.insert(token, Waiting { client, request, since: now });
+        self.pending.insert(token, Pending { client, request, since: now });
         Asked::Algorithm(input)
     }
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
-        let waiting = self.waiting.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
-        let text = match waiting.request.is_read() {
+        let pending = self.pending.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
+        let text = match pending.request.is_read() {
             true => "no majority confirmed that this node is still the leader; the read failed",
             false => "not yet replicated to a majority; the write may still be committed",
         };
-        Some(waiting.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
+        Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
     }
 
     /// Returns the response for an applied entry, or `None` if no client of this node is waiting for it.
     pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
-        let waiting = self.waiting.remove(&token?)?;
-        let why = || applied.to_string();
+        let pending = self.pending.remove(&token?)?;
+        let reason = || applied.to_string();
         let answer = match applied {
             Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
-            Applied::Full { .. } => Answer::error(ErrorCode::Full, &why()),
+            Applied::Full { .. } => Answer::error(ErrorCode::Full, &reason()),
             Applied::Gap { expected } => {
                 let text = "a session's requests must be numbered without gaps";
                 Answer::error(ErrorCode::SessionGap { expected }, text)
             }
-            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &why()),
-            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &why()),
+            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &reason()),
+            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &reason()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
-        Some(waiting.respond(answer, None))
+        Some(pending.respond(answer, None))
     }
 
     /// Removes and returns a read that a majority has confirmed. All entries committed before the read must be applied.
     /// The caller then answers it with [`questions::page`].
     pub fn confirmed(&mut self, token: Token) -> Option<(Request, C)> {
-        self.waiting.remove(&token).map(|waiting| (waiting.request, waiting.client))
+        self.pending.remove(&token).map(|pending| (pending.request, pending.client))
     }
 
     /// Returns the response for a request that the algorithm refused.
     pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
-        let waiting = self.waiting.remove(&token)?;
-        let refused = |code, why: String| (format!("refused: {why}"), Answer::error(code, &why));
+        let pending = self.pending.remove(&token)?;
+        let refused = |code, reason: String| (format!("refused: {reason}"), Answer::error(code, &reason));
         let (outcome, answer) = match refusal {
             Refusal::Redirect { leader } => {
                 let address = self.cluster.address(leader).unwrap_or_default().to_string();
@@ -153,32 +153,32 @@ impl<C> Requests<C> {
                 ("refused: no leader is known".to_string(), Answer::error(ErrorCode::NoLeader, text))
             }
             Refusal::Busy => {
-                let waits =
-                    if waiting.request.is_read() { "too many pending reads" } else { "too many uncommitted entries" };
-                let text = format!("{waits}; the request was rejected, try again later");
-                (format!("refused: {waits}"), Answer::error(ErrorCode::Busy, &text))
+                let reason =
+                    if pending.request.is_read() { "too many pending reads" } else { "too many uncommitted entries" };
+                let text = format!("{reason}; the request was rejected, try again later");
+                (format!("refused: {reason}"), Answer::error(ErrorCode::Busy, &text))
             }
             Refusal::NotRefused { node } => {
-                let why = format!(
+                let reason = format!(
                     "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \
                      first"
                 );
                 let is_member = node.0 <= self.cluster.size();
-                refused(ErrorCode::NotRefused, if is_member { why } else { self.cluster.no_member(node) })
+                refused(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.no_member(node) })
             }
             Refusal::CannotReadmit { why } => refused(ErrorCode::CannotReadmit, why),
             Refusal::Unknown { id } => {
-                let why = "leadership was lost before the commit; the write may still be committed";
+                let reason = "leadership was lost before the commit; the write may still be committed";
                 let outcome = format!("answered unknown: leadership was lost before {id} was committed");
-                (outcome, Answer::Unknown { id, why: why.to_string() })
+                (outcome, Answer::Unknown { id, why: reason.to_string() })
             }
         };
-        Some(waiting.respond(answer, Some(outcome)))
+        Some(pending.respond(answer, Some(outcome)))
     }
 }
 
 /// Formats a request for a log line: `append "SET 5"`, `put "a" "cat" …`, `get "a"`.
-fn named(request: &Request) -> String {
+fn describe(request: &Request) -> String {
     match request {
         Request::Append { text, .. } => format!("append {}", shorten(text)),
         Request::Write { write, .. } => {

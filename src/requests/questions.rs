@@ -63,10 +63,16 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
 /// Lists the untrusted nodes with a one-word reason each. For this node, a missing entry takes precedence over any
 /// reason except `OtherCluster`.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
-    let (own, all) = (raft.hello().node, raft.untrusted());
-    let is_waiting = raft.missing_entry().is_some() && !all.contains(&(own, Distrust::OtherCluster));
-    let others = all.into_iter().filter(|(node, _)| !is_waiting || *node != own).map(|(node, why)| (node, why.name()));
-    others.chain(is_waiting.then_some((own, MISSING_ENTRY))).map(|(node, word)| (node, word.to_owned())).collect()
+    let (own_id, nodes) = (raft.hello().node, raft.untrusted());
+    let has_missing_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
+    let others = nodes
+        .into_iter()
+        .filter(|(node, _)| !has_missing_entry || *node != own_id)
+        .map(|(node, reason)| (node, reason.name()));
+    others
+        .chain(has_missing_entry.then_some((own_id, MISSING_ENTRY)))
+        .map(|(node, label)| (node, label.to_owned()))
+        .collect()
 }
 
 /// Returns the response to `session`. `applied` is the last applied index, and `nonce` is a random number.
@@ -76,8 +82,8 @@ pub fn session(applied: Index, nonce: u64) -> Answer {
 
 /// Returns the response to `log`, `get` or `keys`. `since_contact` is the time since the last contact with a leader or,
 /// on a leader, with a majority.
-pub fn page(request: &Request, store: &Store, heard: Option<Duration>) -> Lines {
-    let seen = Seen { applied: store.last_applied(), heard };
+pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
+    let seen = Seen { applied: store.last_applied(), heard: since_contact };
     match request {
         Request::Log { from, .. } => {
             let page = store.strings_from(*from, LOG_PAGE, PAGE_BYTES);

@@ -25,14 +25,14 @@ impl CurrentSync {
 
     /// Records the end of the sync, and returns its duration.
     pub fn end(&mut self, now: Duration) -> Duration {
-        let took = self.elapsed(now);
+        let duration = self.elapsed(now);
         self.0 = None;
-        took
+        duration
     }
 
     /// Returns how long the sync has been running, or zero if there is none.
     pub fn elapsed(&self, now: Duration) -> Duration {
-        self.0.as_ref().map_or(Duration::ZERO, |(began, _)| now.saturating_sub(*began))
+        self.0.as_ref().map_or(Duration::ZERO, |(started, _)| now.saturating_sub(*started))
     }
 
     /// Returns the saved status if the sync has been running for at least [`SYNC_PATIENCE`].
@@ -49,23 +49,23 @@ impl CurrentSync {
 #[derive(Default)]
 pub struct SlowSyncWarning {
     /// The duration of the longest slow sync not yet logged.
-    due: Option<Duration>,
+    unreported: Option<Duration>,
     /// Warnings are suppressed until this time.
     quiet_until: Duration,
 }
 
 impl SlowSyncWarning {
-    pub fn sync_ended(&mut self, now: Duration, took: Duration) {
-        if took > SLOW_SYNC && now >= self.quiet_until {
-            self.due = self.due.max(Some(took));
+    pub fn sync_ended(&mut self, now: Duration, duration: Duration) {
+        if duration > SLOW_SYNC && now >= self.quiet_until {
+            self.unreported = self.unreported.max(Some(duration));
         }
     }
 
     /// Returns the warning to log now, if any.
     pub fn take(&mut self, now: Duration) -> Option<String> {
-        let took = self.due.take()?.as_secs_f64();
+        let duration = self.unreported.take()?.as_secs_f64();
         self.quiet_until = now + WARNING_INTERVAL;
-        Some(format!("slow disk: write and sync took {took:.3} s, expected less than {} s", SLOW_SYNC.as_secs()))
+        Some(format!("slow disk: write and sync took {duration:.3} s, expected less than {} s", SLOW_SYNC.as_secs()))
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sync_of_more_than_a_second_gets_a_line_once_per_minute() {
+    fn slow_sync_is_logged_at_most_once_per_minute() {
         let mut warning = SlowSyncWarning::default();
         let mut sync = |at, millis| {
             warning.sync_ended(Duration::from_secs(at), Duration::from_millis(millis));

@@ -9,15 +9,15 @@ pub fn read(
     mut known: impl Iterator<Item = Flag>,
     argument: &str,
     next: impl FnOnce() -> Option<String>,
-    unknown: impl FnOnce(&str) -> String,
+    unknown_error: impl FnOnce(&str) -> String,
 ) -> Result<(&'static str, String), String> {
-    let (name, attached) = argument.split_once('=').map_or((argument, None), |(name, value)| (name, Some(value)));
-    let (name, takes) = known.find(|(known, _)| *known == name).ok_or_else(|| unknown(name))?;
-    let value = match (takes, attached) {
+    let (name, inline_value) = argument.split_once('=').map_or((argument, None), |(name, value)| (name, Some(value)));
+    let (name, placeholder) = known.find(|(known, _)| *known == name).ok_or_else(|| unknown_error(name))?;
+    let value = match (placeholder, inline_value) {
         (None, None) => String::new(),
         (None, Some(value)) => return Err(format!("{name} takes no value, got {value:?}")),
         (Some(_), Some(value)) => value.to_string(),
-        (Some(what), None) => next().ok_or_else(|| format!("{name} needs a value: {name} {what}"))?,
+        (Some(placeholder), None) => next().ok_or_else(|| format!("{name} needs a value: {name} {placeholder}"))?,
     };
     Ok((name, value))
 }

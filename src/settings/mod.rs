@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
 use crate::settings::cluster::{Cluster, check_address, shown};
-use crate::text::{names, number};
+use crate::text::{number, str_enum};
 use crate::types::NodeId;
 
 /// The allowed election timeouts, in milliseconds. With shorter ones, threads would not wake up in time. Longer ones
@@ -27,7 +27,7 @@ pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1
 /// The maximum length of a setting's value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 4096;
 
-names! {
+str_enum! {
     /// When to colour the log output.
     Color:
     /// Only on a terminal.
@@ -37,9 +37,9 @@ names! {
 }
 
 impl Color {
-    pub fn read(given: &str) -> Result<Color, String> {
-        let color = Color::ALL.into_iter().find(|color| color.name() == given);
-        color.ok_or_else(|| format!("expected auto, always or never, got {}", shown(given)))
+    pub fn read(input: &str) -> Result<Color, String> {
+        let color = Color::ALL.into_iter().find(|color| color.name() == input);
+        color.ok_or_else(|| format!("expected auto, always or never, got {}", shown(input)))
     }
 }
 
@@ -133,26 +133,26 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             "--version" | "-V" => return Ok(Wanted::Print(format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION")))),
             STOP_WITH_STDIN => stop_with_stdin = true,
             word if is_first && !word.starts_with('-') => {
-                given.insert("--id", Given { name: "--id", value: word.to_string() });
+                given.insert("--id", RawValue { name: "--id", value: word.to_string() });
             }
             other => {
                 let known = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.value)));
                 let next = || rest.next_if(|value| !value.starts_with("--")).cloned();
-                let (name, value) = flags::read(known, other, next, unknown)?;
-                if given.insert(name, Given { name, value }).is_some() {
+                let (name, value) = flags::read(known, other, next, unknown_argument_error)?;
+                if given.insert(name, RawValue { name, value }).is_some() {
                     return Err(format!("{name} is given twice"));
                 }
             }
         }
     }
     for Setting { flag, variable, .. } in &SETTINGS {
-        if let Entry::Vacant(place) = given.entry(flag)
+        if let Entry::Vacant(slot) = given.entry(flag)
             && let Some(value) = environment(variable).filter(|value| !value.is_empty())
         {
-            place.insert(Given { name: variable, value });
+            slot.insert(RawValue { name: variable, value });
         }
     }
-    for Given { name, value } in given.values() {
+    for RawValue { name, value } in given.values() {
         if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
             let got = shown(value);
             return Err(format!(
@@ -160,105 +160,105 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             ));
         }
     }
-    let settings = check(&Values(given), paint::unwanted(environment), stop_with_stdin)?;
+    let settings = validate(&RawValues(given), paint::unwanted(environment), stop_with_stdin)?;
     Ok(Wanted::Run(Box::new(settings)))
 }
 
-fn unknown(name: &str) -> String {
-    let all: Vec<&str> = SETTINGS.iter().map(|setting| setting.flag).collect();
-    let what = if name.starts_with('-') { "flag" } else { "word" };
-    format!("unknown {what} {}; expected one of {}, --help, --version", shown(name), all.join(", "))
+fn unknown_argument_error(name: &str) -> String {
+    let flags: Vec<&str> = SETTINGS.iter().map(|setting| setting.flag).collect();
+    let kind = if name.starts_with('-') { "flag" } else { "word" };
+    format!("unknown {kind} {}; expected one of {}, --help, --version", shown(name), flags.join(", "))
 }
 
 /// The unparsed value of a setting, and the name of the flag or variable that supplied it.
-struct Given {
+struct RawValue {
     name: &'static str,
     value: String,
 }
 
 /// The explicitly set values, keyed by flag.
-struct Values(BTreeMap<&'static str, Given>);
+struct RawValues(BTreeMap<&'static str, RawValue>);
 
-impl Values {
+impl RawValues {
     /// Parses a setting, or returns `None` if it is unset. Errors are prefixed with the setting's name.
-    fn given<T>(&self, flag: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
-        let Some(Given { name, value }) = self.0.get(flag) else { return Ok(None) };
-        read(value).map(Some).map_err(|error| format!("{name}: {error}"))
+    fn parse_optional<T>(&self, flag: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+        let Some(RawValue { name, value }) = self.0.get(flag) else { return Ok(None) };
+        parse(value).map(Some).map_err(|error| format!("{name}: {error}"))
     }
 
     /// Parses a setting, or its default from the table if it is unset.
-    fn read<T>(&self, flag: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+    fn parse<T>(&self, flag: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
         let default = || SETTINGS.iter().find(|setting| setting.flag == flag).map_or("", |setting| setting.default);
-        self.given(flag, &read)?.map_or_else(|| read(default()), Ok)
+        self.parse_optional(flag, &parse)?.map_or_else(|| parse(default()), Ok)
     }
 
     /// Returns the name of the flag or variable that supplied the setting, or `flag` if it is unset.
     fn name(&self, flag: &'static str) -> &'static str {
-        self.0.get(flag).map_or(flag, |given| given.name)
+        self.0.get(flag).map_or(flag, |raw| raw.name)
     }
 }
 
 /// Resolves the colour setting. `NO_COLOR` and `TERM=dumb` override `COLOR`, which a Compose file may set for all
 /// nodes. The `--color` flag overrides all of them.
-fn color(given: &Values, unwanted: bool) -> Result<Color, String> {
-    let color = given.read("--color", Color::read)?;
-    let asked = color == Color::Always && given.name("--color") == "--color";
-    Ok(if unwanted && !asked { Color::Never } else { color })
+fn color(values: &RawValues, no_color: bool) -> Result<Color, String> {
+    let color = values.parse("--color", Color::read)?;
+    let is_forced = color == Color::Always && values.name("--color") == "--color";
+    Ok(if no_color && !is_forced { Color::Never } else { color })
 }
 
-fn check(given: &Values, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
-    let cluster = cluster(given)?;
+fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
+    let cluster = cluster(values)?;
     let size = cluster.size();
-    let wanted = format!("expected a number from 1 to {size} (the cluster size)");
-    let id = given.given("--id", |value| match number(value) {
+    let expected = format!("expected a number from 1 to {size} (the cluster size)");
+    let id = values.parse_optional("--id", |value| match number(value) {
         Some(id) if (1..=size).contains(&id) => Ok(NodeId(id)),
-        _ => Err(format!("{wanted}, got {}", shown(value))),
+        _ => Err(format!("{expected}, got {}", shown(value))),
     })?;
-    let id = id.ok_or_else(|| format!("--id (or NODE_ID) is required: {wanted}, for example `node 1`"))?;
+    let id = id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))?;
     // A node whose own address is IPv6 listens on all IPv6 addresses.
-    let any = if cluster.address(id).is_some_and(|own| own.starts_with('[')) { "[::]" } else { "0.0.0.0" };
+    let wildcard = if cluster.address(id).is_some_and(|address| address.starts_with('[')) { "[::]" } else { "0.0.0.0" };
     let port = cluster.port(id);
-    let listen = given.given("--listen", |value| check_address(value).map(|()| value.to_string()))?;
-    let data_dir = given.given("--data-dir", |value| match value {
+    let listen = values.parse_optional("--listen", |value| check_address(value).map(|()| value.to_string()))?;
+    let data_dir = values.parse_optional("--data-dir", |value| match value {
         "" => Err("expected a directory, got \"\"".to_string()),
         _ => Ok(PathBuf::from(value)),
     })?;
-    let (low, high) = given.read("--election-timeout-ms", election_timeout)?;
+    let (low, high) = values.parse("--election-timeout-ms", election_timeout)?;
     let heartbeat =
-        given.read("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
+        values.parse("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
     if heartbeat * 2 >= low {
         return Err(format!(
             "{}: {heartbeat} ms is too long; it must be less than half of the minimum election timeout ({low} ms, from \
              {}). Otherwise one lost heartbeat could start an election",
-            given.name("--heartbeat-interval-ms"),
-            given.name("--election-timeout-ms")
+            values.name("--heartbeat-interval-ms"),
+            values.name("--election-timeout-ms")
         ));
     }
     Ok(Settings {
         id,
         cluster,
-        listen: listen.unwrap_or(format!("{any}:{port}")),
+        listen: listen.unwrap_or(format!("{wildcard}:{port}")),
         data_dir: data_dir.unwrap_or(format!("data/{id}").into()),
         election_timeout: (Duration::from_millis(low), Duration::from_millis(high)),
         heartbeat_interval: Duration::from_millis(heartbeat),
-        pre_vote: given.read("--pre-vote", on_or_off)?,
-        snapshot_log_bytes: given
-            .read("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?,
-        color: color(given, no_color)?,
-        faults: given.read("--faults", on_or_off)?,
+        pre_vote: values.parse("--pre-vote", on_or_off)?,
+        snapshot_log_bytes: values
+            .parse("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?,
+        color: color(values, no_color)?,
+        faults: values.parse("--faults", on_or_off)?,
         stop_with_stdin,
     })
 }
 
-fn cluster(given: &Values) -> Result<Cluster, String> {
-    let by_size = given.read("--cluster-size", Cluster::parse_size)?;
+fn cluster(values: &RawValues) -> Result<Cluster, String> {
+    let by_size = values.parse("--cluster-size", Cluster::parse_size)?;
     let size = by_size.size();
-    let cluster = given.given("--peers", Cluster::parse_numbered)?.unwrap_or(by_size);
-    if given.0.contains_key("--cluster-size") && cluster.size() != size {
+    let cluster = values.parse_optional("--peers", Cluster::parse_numbered)?.unwrap_or(by_size);
+    if values.0.contains_key("--cluster-size") && cluster.size() != size {
         return Err(format!(
             "{}: expected {size} members to match {}, got {}; set only one of the two",
-            given.name("--peers"),
-            given.name("--cluster-size"),
+            values.name("--peers"),
+            values.name("--cluster-size"),
             cluster.size()
         ));
     }
@@ -271,8 +271,8 @@ fn election_timeout(value: &str) -> Result<(u64, u64), String> {
     let bounds = value.split_once('-').and_then(|(low, high)| Some((bound(low)?, bound(high)?)));
     // Equal bounds would make every election a split vote (§5.2).
     bounds.filter(|(low, high)| low < high).ok_or_else(|| {
-        let (least, most) = (limits.start(), limits.end());
-        format!("expected LOW-HIGH in milliseconds, {least} <= LOW < HIGH <= {most}, got {}", shown(value))
+        let (min, max) = (limits.start(), limits.end());
+        format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", shown(value))
     })
 }
 
@@ -285,10 +285,10 @@ fn on_or_off(value: &str) -> Result<bool, String> {
 }
 
 /// Parses an integer within `limits`. `unit` names its unit in the error message.
-pub fn whole_number(value: &str, limits: RangeInclusive<u64>, what: &str) -> Result<u64, String> {
+pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
     number(value)
         .filter(|number| limits.contains(number))
-        .ok_or_else(|| format!("expected {what} from {} to {}, got {}", limits.start(), limits.end(), shown(value)))
+        .ok_or_else(|| format!("expected {unit} from {} to {}, got {}", limits.start(), limits.end(), shown(value)))
 }
 
 impl Settings {

@@ -13,7 +13,7 @@ fn settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
 }
 
 #[test]
-fn the_defaults_are_the_labs() {
+fn defaults_match_the_lab() {
     let node = settings(&["2"], &[]);
     assert_eq!(node.id, NodeId(2));
     assert_eq!(node.cluster, Cluster::of_size(3).unwrap());
@@ -25,7 +25,7 @@ fn the_defaults_are_the_labs() {
 }
 
 #[test]
-fn a_flag_wins_over_its_variable_and_an_empty_variable_is_none() {
+fn flags_override_variables_and_empty_variables_are_unset() {
     let environment = [("NODE_ID", "1"), ("CLUSTER_SIZE", "5"), ("PRE_VOTE", "off"), ("PEERS", ""), ("COLOR", "never")];
     let node = settings(&["--id=4", "--color", "always", "--faults=on", "--stop-with-stdin"], &environment);
     assert_eq!((node.id, node.cluster.size(), node.pre_vote), (NodeId(4), 5, false));
@@ -41,7 +41,7 @@ fn a_flag_wins_over_its_variable_and_an_empty_variable_is_none() {
 }
 
 #[test]
-fn peers_replace_the_convention_and_give_the_port() {
+fn peers_set_the_addresses_and_the_listen_port() {
     let node = settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
     assert_eq!((node.cluster.size(), node.listen.as_str()), (2, "0.0.0.0:7001"));
     let node = settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
@@ -51,7 +51,7 @@ fn peers_replace_the_convention_and_give_the_port() {
 
 /// Invalid values of single settings are tested in tests/nodes/settings.rs.
 #[test]
-fn settings_must_fit_together() {
+fn inconsistent_settings_are_rejected() {
     for (args, error) in [
         (
             &[][..],

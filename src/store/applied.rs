@@ -29,7 +29,7 @@ pub enum Applied {
 
 impl Applied {
     /// Returns the reason why the entry was skipped, for log output. Returns `None` if it was applied or is a no-op.
-    pub(crate) fn why_skipped(self) -> Option<String> {
+    pub(crate) fn skip_reason(self) -> Option<String> {
         Some(match self {
             Applied::Ok(_) | Applied::Noop | Applied::Readmitted(_) => return None,
             Applied::Repeated(_) => format!("a retry, {self}"),

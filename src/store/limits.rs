@@ -12,7 +12,7 @@ pub const MAX_KEYS: usize = 64 * 1024;
 /// `KEY_OVERHEAD_BYTES`, and a string as its length plus `VALUE_BYTES`.
 pub const MAX_KEPT_BYTES: usize = 64 * 1024 * 1024;
 /// The estimated memory per key besides its text: the tree slot, the list header, and allocator overhead.
-pub(super) const KEY_BYTES: usize = 192;
+pub(super) const KEY_OVERHEAD_BYTES: usize = 192;
 /// The maximum number of sessions. Beyond this, the least recently used session is evicted.
 pub const MAX_SESSIONS: usize = 1024;
 /// The number of results cached per session, which is also the maximum number of requests that a client may have in

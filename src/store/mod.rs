@@ -30,7 +30,7 @@ use crate::types::{
     ClientId, Command, Entry, EntryId, Identity, Index, KeyWrite, LOG_KEY, Session, VALUE_BYTES, WriteKind,
 };
 pub use applied::Applied;
-use limits::{KEY_BYTES, MAX_KEPT_BYTES, MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES};
+use limits::{KEY_OVERHEAD_BYTES, MAX_KEPT_BYTES, MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES};
 pub use sessions::SessionState;
 use sessions::Sessions;
 pub use strings::LogStrings;
@@ -58,11 +58,11 @@ impl List {
 }
 
 /// Estimates the memory, in bytes, for `key` and a list of `values` strings with a total length of `bytes`.
-fn weight(key: &str, values: usize, bytes: usize) -> usize {
-    KEY_BYTES + key.len() + values * VALUE_BYTES + bytes
+fn memory_size(key: &str, values: usize, bytes: usize) -> usize {
+    KEY_OVERHEAD_BYTES + key.len() + values * VALUE_BYTES + bytes
 }
 
-fn bytes_of(values: &[Arc<str>]) -> usize {
+fn total_len(values: &[Arc<str>]) -> usize {
     values.iter().map(|value| value.len()).sum()
 }
 
@@ -76,7 +76,7 @@ pub struct Store {
     /// The lists of all keys except [`LOG_KEY`]. Clones of the store share each list, copy-on-write.
     lists: BTreeMap<Arc<str>, Arc<List>>,
     /// The estimated memory use of `lists` in bytes.
-    kept_bytes: usize,
+    memory_bytes: usize,
     sessions: Sessions,
     /// The cluster id and the disks registered by applied entries. Kept here so that snapshots include them.
     identity: Identity,
@@ -98,8 +98,8 @@ impl Store {
         self.identity.apply(entry);
         match &entry.command {
             Command::Noop | Command::Names(_) => Applied::Noop,
-            Command::Append { session, text } => self.once(*session, id, |store| store.push(id, text)),
-            Command::Write { session, write } => self.once(*session, id, |store| store.write(id, write)),
+            Command::Append { session, text } => self.apply_once(*session, id, |store| store.push(id, text)),
+            Command::Write { session, write } => self.apply_once(*session, id, |store| store.write(id, write)),
             Command::Readmit { .. } => Applied::Readmitted(id),
         }
     }
@@ -107,25 +107,30 @@ impl Store {
     /// Returns whether this store can be a later state of `earlier` with `entries` applied. It must contain all strings
     /// of that state's lab's log, and each list must have been last changed by the same entry or a later one. A
     /// diverged history that changed a list later is not detected.
-    pub fn goes_on_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
+    pub fn descends_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));
-        let is_later = |(key, list): (&Arc<str>, &Arc<List>)| {
-            let now = self.lists.get(key).map_or(EntryId::ZERO, |now| now.changed);
-            now == list.changed || now.index > list.changed.index && now.term >= list.changed.term
+        let is_same_or_later = |(key, list): (&Arc<str>, &Arc<List>)| {
+            let current = self.lists.get(key).map_or(EntryId::ZERO, |current| current.changed);
+            current == list.changed || current.index > list.changed.index && current.term >= list.changed.term
         };
-        self.strings.goes_on_from(&earlier.strings) && earlier.lists.iter().all(is_later)
+        self.strings.starts_with(&earlier.strings) && earlier.lists.iter().all(is_same_or_later)
     }
 
     /// Runs `operation`, unless the session check finds that the request is a retry, out of order, or expired.
-    fn once(&mut self, session: Option<Session>, id: EntryId, act: impl FnOnce(&mut Store) -> Applied) -> Applied {
-        let Some(session) = session else { return act(self) };
-        if let Some(refused) = self.sessions.refused(id, session) {
-            return refused;
+    fn apply_once(
+        &mut self,
+        session: Option<Session>,
+        id: EntryId,
+        operation: impl FnOnce(&mut Store) -> Applied,
+    ) -> Applied {
+        let Some(session) = session else { return operation(self) };
+        if let Some(result) = self.sessions.check(id, session) {
+            return result;
         }
-        let applied = act(self);
+        let applied = operation(self);
         let full = matches!(applied, Applied::Full { .. });
-        self.sessions.remember(id, session, full);
+        self.sessions.record(id, session, full);
         applied
     }
 
@@ -176,20 +181,20 @@ impl Store {
         let keys = self.lists.len();
         let old = self.lists.get_mut(&write.key);
         let (old_values, old_bytes) = old.as_ref().map_or((0, 0), |list| (list.values.len(), list.bytes));
-        let old_weight = if old.is_some() { weight(&write.key, old_values, old_bytes) } else { 0 };
-        let (mut values, mut bytes) = (write.values.len(), bytes_of(&write.values));
+        let old_size = if old.is_some() { memory_size(&write.key, old_values, old_bytes) } else { 0 };
+        let (mut values, mut bytes) = (write.values.len(), total_len(&write.values));
         if write.kind == WriteKind::Append {
             (values, bytes) = (values + old_values, bytes + old_bytes);
         }
-        let kept = self.kept_bytes - old_weight + weight(&write.key, values, bytes);
-        let grows = kept > self.kept_bytes;
-        let crowded = (grows && kept > MAX_KEPT_BYTES) || (old.is_none() && keys >= MAX_KEYS);
+        let new_total = self.memory_bytes - old_size + memory_size(&write.key, values, bytes);
+        let grows = new_total > self.memory_bytes;
+        let store_full = (grows && new_total > MAX_KEPT_BYTES) || (old.is_none() && keys >= MAX_KEYS);
         // Entries that precede the cluster id were written in format 1, which had no store-wide limits.
-        let limited = self.identity.cluster.is_some();
-        if values > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limited && crowded) {
+        let limits_apply = self.identity.cluster.is_some();
+        if values > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limits_apply && store_full) {
             return Applied::Full { id };
         }
-        self.kept_bytes = kept;
+        self.memory_bytes = new_total;
         match old.filter(|_| write.kind == WriteKind::Append).map(Arc::make_mut) {
             Some(list) => {
                 list.values.extend_from_slice(&write.values);

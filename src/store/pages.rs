@@ -46,7 +46,7 @@ impl Store {
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
         let start = self.strings.place_of(from);
         let texts = self.strings.since(start).map(|(_, text)| text);
-        let mut end = start + fitting(texts, max_count, max_bytes);
+        let mut end = start + count_fitting(texts, max_count, max_bytes);
         if let Some((next, _)) = self.strings.since(end).next() {
             end = self.strings.place_of(next.index);
             if end == start {
@@ -69,12 +69,12 @@ impl Store {
         let (values, total, changed): (Vec<Arc<str>>, _, _) = if key == LOG_KEY {
             let (changed, _) = self.strings.last()?;
             let texts = || self.strings.since(skip).map(|(_, text)| text);
-            let count = fitting(texts(), max_count, max_bytes);
+            let count = count_fitting(texts(), max_count, max_bytes);
             (texts().take(count).cloned().collect(), self.strings.len(), *changed)
         } else {
             let list = self.lists.get(key)?;
             let rest = list.values.get(skip..).unwrap_or(&[]);
-            let count = fitting(rest.iter(), max_count, max_bytes);
+            let count = count_fitting(rest.iter(), max_count, max_bytes);
             (rest[..count].to_vec(), list.values.len(), list.changed)
         };
         let next = from.max(1) + values.len() as u64;
@@ -85,21 +85,21 @@ impl Store {
     /// treated as 1.
     pub fn keys(&self, from: Option<&str>, max_count: usize) -> KeysPage {
         let from = from.unwrap_or("");
-        let lab =
+        let log_key =
             (LOG_KEY >= from && !self.strings.is_empty()).then(|| (Arc::from(LOG_KEY), self.strings.len() as u64));
-        let others = |from: &str| {
+        let lists_from = |from: &str| {
             let lists = self.lists.range::<str, _>((Bound::Included(from), Bound::Unbounded));
             lists.map(|(key, list)| (key.clone(), list.values.len() as u64))
         };
-        let before = others(from).take_while(|(key, _)| &**key < LOG_KEY);
-        let mut rest = before.chain(lab).chain(others(from.max(LOG_KEY)));
+        let before_log_key = lists_from(from).take_while(|(key, _)| &**key < LOG_KEY);
+        let mut rest = before_log_key.chain(log_key).chain(lists_from(from.max(LOG_KEY)));
         let keys = rest.by_ref().take(max_count.max(1)).collect();
         KeysPage { keys, next: rest.next().map(|(key, _)| key) }
     }
 }
 
 /// Returns how many of `strings` fit on one page. The first string always fits.
-fn fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usize, max_bytes: usize) -> usize {
+fn count_fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usize, max_bytes: usize) -> usize {
     let mut bytes = 0;
     strings
         .take(max_count.max(1))

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::limits::{MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_SESSIONS, SESSION_ANSWERS};
-use super::{List, SessionState, Store, weight};
+use super::{List, SessionState, Store, memory_size};
 use crate::types::{
     ClientId, ClusterId, Disk, EntryId, Index, LOG_KEY, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES,
     NodeId, VALUE_BYTES,
@@ -19,7 +19,7 @@ pub struct Restore {
     last: EntryId,
     store: Store,
     /// The number and total length of the strings that the most recent entry added to the lab's log.
-    group: (usize, usize),
+    entry_totals: (usize, usize),
 }
 
 impl Restore {
@@ -30,7 +30,7 @@ impl Restore {
         }
         let mut store = Store { last_applied: last.index, ..Store::default() };
         store.sessions.evicted_through = evicted_through;
-        Ok(Restore { last, store, group: (0, 0) })
+        Ok(Restore { last, store, entry_totals: (0, 0) })
     }
 
     /// Sets the cluster id.
@@ -41,10 +41,10 @@ impl Restore {
     /// Adds the registered disk of the next node.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
-            self.happened(disk.since)?;
+            self.check_covered(disk.since)?;
         }
-        let rises = self.store.identity.disks.keys().next_back().is_none_or(|before| *before < node);
-        if !rises || !(1..=MAX_CLUSTER_SIZE).contains(&node.0) {
+        let is_ascending = self.store.identity.disks.keys().next_back().is_none_or(|previous| *previous < node);
+        if !is_ascending || !(1..=MAX_CLUSTER_SIZE).contains(&node.0) {
             return Err(format!("{node} is out of order"));
         }
         self.store.identity.disks.insert(node, disk);
@@ -53,14 +53,14 @@ impl Restore {
 
     /// Adds the next string of the lab's log.
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
-        self.happened(id)?;
-        let before = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);
-        if id != before && !follows(before, id) {
-            return Err(format!("a string of {id} after one of {before}"));
+        self.check_covered(id)?;
+        let previous = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);
+        if id != previous && !follows(previous, id) {
+            return Err(format!("a string of {id} after one of {previous}"));
         }
-        let (count, bytes) = if id == before { self.group } else { (0, 0) };
-        self.group = (count + 1, bytes + text.len());
-        if self.group.0 > MAX_VALUES || self.group.1 > MAX_TEXT_BYTES {
+        let (count, bytes) = if id == previous { self.entry_totals } else { (0, 0) };
+        self.entry_totals = (count + 1, bytes + text.len());
+        if self.entry_totals.0 > MAX_VALUES || self.entry_totals.1 > MAX_TEXT_BYTES {
             return Err(format!("entry {id} has more than {MAX_VALUES} strings or {MAX_TEXT_BYTES} bytes"));
         }
         self.store.strings.push(id, text);
@@ -69,17 +69,17 @@ impl Restore {
 
     /// Adds the next key, with an empty list.
     pub fn key(&mut self, key: Arc<str>, changed: EntryId) -> Result<(), String> {
-        self.happened(changed)?;
+        self.check_covered(changed)?;
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
         }
         if &*key == LOG_KEY {
             return Err(format!("the key {LOG_KEY:?} is reserved for the log"));
         }
-        if self.store.lists.keys().next_back().is_some_and(|before| *before >= key) {
+        if self.store.lists.keys().next_back().is_some_and(|previous| *previous >= key) {
             return Err(format!("the key {key:?} is out of order"));
         }
-        self.store.kept_bytes += weight(&key, 0, 0);
+        self.store.memory_bytes += memory_size(&key, 0, 0);
         self.store.lists.insert(key, Arc::new(List { values: Vec::new(), bytes: 0, changed }));
         Ok(())
     }
@@ -90,7 +90,7 @@ impl Restore {
             return Err("a string before the first key".to_owned());
         };
         let list = Arc::make_mut(last.get_mut());
-        self.store.kept_bytes += VALUE_BYTES + text.len();
+        self.store.memory_bytes += VALUE_BYTES + text.len();
         list.bytes += text.len();
         list.values.push(text);
         if list.values.len() > MAX_LIST_VALUES || list.bytes > MAX_LIST_BYTES {
@@ -105,29 +105,31 @@ impl Restore {
     /// Adds the next session.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
-        if sessions.states.keys().next_back().is_some_and(|before| *before >= client) {
+        if sessions.states.keys().next_back().is_some_and(|previous| *previous >= client) {
             return Err(format!("session {client} is out of order"));
         }
         if sessions.states.len() == MAX_SESSIONS {
             return Err(format!("more than {MAX_SESSIONS} sessions"));
         }
-        let kept = usize::try_from(state.last_seq).unwrap_or(usize::MAX).min(SESSION_ANSWERS);
-        if kept == 0 || state.answers.len() != kept {
-            let (has, last_seq) = (state.answers.len(), state.last_seq);
-            return Err(format!("session {client} has {has} answers, through number {last_seq} there are {kept}"));
+        let expected = usize::try_from(state.last_seq).unwrap_or(usize::MAX).min(SESSION_ANSWERS);
+        if expected == 0 || state.answers.len() != expected {
+            let (actual, last_seq) = (state.answers.len(), state.last_seq);
+            return Err(format!(
+                "session {client} has {actual} answers, through number {last_seq} there are {expected}"
+            ));
         }
-        let mut before = EntryId { index: client.born, term: 0 };
+        let mut previous = EntryId { index: client.born, term: 0 };
         for id in &state.answers {
-            if !follows(before, *id) || !is_in_log(*id, self.last) {
-                return Err(format!("session {client} has the answer {id} after {before}"));
+            if !follows(previous, *id) || !is_in_log(*id, self.last) {
+                return Err(format!("session {client} has the answer {id} after {previous}"));
             }
-            before = *id;
+            previous = *id;
         }
         let used = state.last_used;
-        if used < before.index || used > self.last.index || used <= sessions.evicted_through {
-            return Err(format!("session {client} was used last at {used}, after {before}, and is not evicted"));
+        if used < previous.index || used > self.last.index || used <= sessions.evicted_through {
+            return Err(format!("session {client} was used last at {used}, after {previous}, and is not evicted"));
         }
-        if let Some(other) = sessions.by_use.insert(used, client) {
+        if let Some(other) = sessions.by_last_used.insert(used, client) {
             return Err(format!("sessions {other} and {client} were both used last at {used}"));
         }
         sessions.states.insert(client, state);
@@ -135,15 +137,15 @@ impl Restore {
     }
 
     pub fn finish(self) -> Result<Store, String> {
-        let (known, evicted) = (self.store.session_states().len(), self.store.evicted_through());
-        if evicted > 0 && known != MAX_SESSIONS {
-            return Err(format!("sessions are evicted beyond {MAX_SESSIONS}, but there are {known}"));
+        let (count, evicted) = (self.store.session_states().len(), self.store.evicted_through());
+        if evicted > 0 && count != MAX_SESSIONS {
+            return Err(format!("sessions are evicted beyond {MAX_SESSIONS}, but there are {count}"));
         }
         Ok(self.store)
     }
 
     /// Fails if `id` cannot be an entry that the snapshot covers.
-    fn happened(&self, id: EntryId) -> Result<(), String> {
+    fn check_covered(&self, id: EntryId) -> Result<(), String> {
         if is_in_log(id, self.last) { Ok(()) } else { Err(format!("{id} in a snapshot through {}", self.last)) }
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct Sessions {
     pub(super) states: BTreeMap<ClientId, SessionState>,
     /// The sessions keyed by `last_used`, for LRU eviction. The keys are unique, since an entry has at most one
     /// session.
-    pub(super) by_use: BTreeMap<Index, ClientId>,
+    pub(super) by_last_used: BTreeMap<Index, ClientId>,
     /// The highest `last_used` of any evicted session.
     pub(super) evicted_through: Index,
 }
@@ -52,7 +52,7 @@ pub(super) struct Sessions {
 impl Sessions {
     /// Checks the sequence number of the request in entry `id`, and marks its session as used. Returns `None` if the
     /// request should be applied, and otherwise the result for the client.
-    pub(super) fn refused(&mut self, id: EntryId, session: Session) -> Option<Applied> {
+    pub(super) fn check(&mut self, id: EntryId, session: Session) -> Option<Applied> {
         let Session { client, seq } = session;
         let Some(state) = self.states.get_mut(&client) else {
             // A session with `born >= id.index` is forged, or belongs to another log.
@@ -65,9 +65,9 @@ impl Sessions {
             };
         };
         // Retries and out-of-order requests also count as use, because they show that the client is alive.
-        self.by_use.remove(&state.last_used);
+        self.by_last_used.remove(&state.last_used);
         state.last_used = id.index;
-        self.by_use.insert(id.index, client);
+        self.by_last_used.insert(id.index, client);
 
         let expected = state.last_seq + 1;
         if seq == expected {
@@ -76,8 +76,8 @@ impl Sessions {
         if seq == 0 || seq > expected {
             return Some(Applied::Gap { expected });
         }
-        let back = usize::try_from(state.last_seq - seq).unwrap_or(usize::MAX);
-        match state.answers.iter().rev().nth(back) {
+        let age = usize::try_from(state.last_seq - seq).unwrap_or(usize::MAX);
+        match state.answers.iter().rev().nth(age) {
             Some(&id) if state.full.contains(&id.index) => Some(Applied::Full { id }),
             Some(&id) => Some(Applied::Repeated(id)),
             None => Some(Applied::Forgotten),
@@ -86,7 +86,7 @@ impl Sessions {
 
     /// Records that entry `id` handled the session's next request, and whether it hit a size limit. Evicts the least
     /// recently used session if there are too many.
-    pub(super) fn remember(&mut self, id: EntryId, session: Session, full: bool) {
+    pub(super) fn record(&mut self, id: EntryId, session: Session, full: bool) {
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,
             answers: VecDeque::new(),
@@ -95,17 +95,17 @@ impl Sessions {
         });
         state.last_seq = session.seq;
         if state.answers.len() == SESSION_ANSWERS
-            && let Some(forgotten) = state.answers.pop_front()
+            && let Some(oldest) = state.answers.pop_front()
         {
-            state.full.remove(&forgotten.index);
+            state.full.remove(&oldest.index);
         }
         state.answers.push_back(id);
         if full {
             state.full.insert(id.index);
         }
-        self.by_use.insert(id.index, session.client);
+        self.by_last_used.insert(id.index, session.client);
         if self.states.len() > MAX_SESSIONS
-            && let Some((last_used, client)) = self.by_use.pop_first()
+            && let Some((last_used, client)) = self.by_last_used.pop_first()
         {
             self.states.remove(&client);
             self.evicted_through = self.evicted_through.max(last_used);

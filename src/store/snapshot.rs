@@ -96,22 +96,23 @@ pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io
     for (id, text) in store.strings().iter() {
         writer.line.push_str("string ");
         push_id(&mut writer.line, *id);
-        writer.end_with(text)?;
+        writer.end_line_quoted(text)?;
     }
     for (key, list) in store.lists() {
         let (key, changed, values) = (quote(key), list.changed(), list.values().len());
         writer.line(format_args!("key {key} changed={changed} values={values}"))?;
         for value in list.values() {
             writer.line.push_str("value");
-            writer.end_with(value)?;
+            writer.end_line_quoted(value)?;
         }
     }
     for (client, state) in store.session_states() {
-        let answer = |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
-        let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(answer));
+        let format_answer =
+            |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
+        let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(format_answer));
         writer.line(format_args!("session {client} last={last} used={used}{}", answers.collect::<String>()))?;
     }
-    let (bytes, crc) = writer.end()?;
+    let (bytes, crc) = writer.finish()?;
     Ok(SnapshotMeta { last, sum, bytes, crc })
 }
 
@@ -133,7 +134,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
     }
 
     /// Appends `text` in quotes, and ends the line.
-    fn end_with(&mut self, text: &str) -> io::Result<()> {
+    fn end_line_quoted(&mut self, text: &str) -> io::Result<()> {
         self.line.push(' ');
         push_quoted(&mut self.line, text);
         self.end_line()
@@ -154,7 +155,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
     }
 
     /// Writes the last line, and returns the length and CRC-32 of the whole snapshot.
-    fn end(mut self) -> io::Result<(u64, u32)> {
+    fn finish(mut self) -> io::Result<(u64, u32)> {
         self.flush()?;
         let (lines, crc) = (self.lines + 1, self.crc);
         self.line(format_args!("end lines={lines} crc={crc:08x}"))?;
@@ -166,48 +167,48 @@ impl<W: Write> SnapshotWriter<'_, W> {
 
 /// Reads a snapshot up to the end of the input. Rejects anything that [`write()`] cannot have produced.
 pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotError> {
-    let mut reader = SnapshotReader { input, line: Vec::new(), lines: 0, bytes: 0, crc: 0, crc_before: 0 };
+    let mut reader = SnapshotReader { input, line: Vec::new(), lines: 0, bytes: 0, crc: 0, crc_before_line: 0 };
     let header = reader.item(read_header)?;
-    let mut restore = reader.checked(Restore::new(header.last, header.evicted))?;
+    let mut restore = reader.with_line_number(Restore::new(header.last, header.evicted))?;
     if header.clusters > 1 {
-        return reader.checked(Err("a store is of one cluster".to_owned()));
+        return reader.with_line_number(Err("a store is of one cluster".to_owned()));
     }
     for _ in 0..header.clusters {
         restore.cluster(reader.item(|tokens| tokens.field("cluster="))?);
     }
     for _ in 0..header.disks {
         let (node, disk) = reader.item(read_disk)?;
-        reader.checked(restore.disk(node, disk))?;
+        reader.with_line_number(restore.disk(node, disk))?;
     }
     for _ in 0..header.strings {
         let (id, text) = reader.item(read_string)?;
-        reader.checked(restore.string(id, text))?;
+        reader.with_line_number(restore.string(id, text))?;
     }
     for _ in 0..header.keys {
         let (key, changed, values) = reader.item(read_list)?;
-        reader.checked(restore.key(key, changed))?;
+        reader.with_line_number(restore.key(key, changed))?;
         for _ in 0..values {
             let value = reader.item(|tokens| {
                 tokens.literal("value")?;
                 read_text(tokens)
             })?;
-            reader.checked(restore.value(value))?;
+            reader.with_line_number(restore.value(value))?;
         }
     }
     for _ in 0..header.sessions {
         let (client, state) = reader.item(read_session)?;
-        reader.checked(restore.session(client, state))?;
+        reader.with_line_number(restore.session(client, state))?;
     }
-    let store = reader.checked(restore.finish())?;
+    let store = reader.with_line_number(restore.finish())?;
     let (lines, crc) = reader.item(|tokens| {
         tokens.literal("end")?;
         Ok((tokens.field("lines=")?, tokens.field("crc=")?))
     })?;
-    if (lines, crc) != (reader.lines, reader.crc_before) {
-        let (counted, sum) = (reader.lines, reader.crc_before);
-        return reader.checked(Err(format!("expected {counted} lines and the CRC-32 {sum:08x}")));
+    if (lines, crc) != (reader.lines, reader.crc_before_line) {
+        let (counted, sum) = (reader.lines, reader.crc_before_line);
+        return reader.with_line_number(Err(format!("expected {counted} lines and the CRC-32 {sum:08x}")));
     }
-    reader.nothing_left()?;
+    reader.expect_eof()?;
     let Header { last, sum, .. } = header;
     Ok((SnapshotMeta { last, sum, bytes: reader.bytes, crc: reader.crc }, store))
 }
@@ -220,17 +221,17 @@ struct SnapshotReader<'a, R> {
     bytes: u64,
     crc: u32,
     /// The CRC-32 of the input before the current line.
-    crc_before: u32,
+    crc_before_line: u32,
 }
 
 impl<R: BufRead> SnapshotReader<'_, R> {
     /// Reads the next line and parses it with `parse`, which must consume all of it.
-    fn item<T>(&mut self, read: impl FnOnce(&mut Tokens) -> Result<T, TextError>) -> Result<T, SnapshotError> {
+    fn item<T>(&mut self, parse: impl FnOnce(&mut Tokens) -> Result<T, TextError>) -> Result<T, SnapshotError> {
         self.next_line()?;
         let text = str::from_utf8(&self.line).map_err(|error| format!("byte {} is not UTF-8", error.valid_up_to()));
-        self.checked(text.and_then(|text| {
+        self.with_line_number(text.and_then(|text| {
             let mut tokens = Tokens::new(text);
-            let item = read(&mut tokens).and_then(|item| tokens.end().map(|()| item));
+            let item = parse(&mut tokens).and_then(|item| tokens.end().map(|()| item));
             item.map_err(|error| error.0)
         }))
     }
@@ -241,22 +242,22 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         self.lines += 1;
         let read_bytes = self.input.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut self.line);
         self.bytes += read_bytes.map_err(SnapshotError::Io)? as u64;
-        (self.crc_before, self.crc) = (self.crc, crc32(self.crc, &self.line));
+        (self.crc_before_line, self.crc) = (self.crc, crc32(self.crc, &self.line));
         match self.line.pop_if(|byte| *byte == b'\n') {
             Some(_) => Ok(()),
             None if self.line.len() >= MAX_LINE_BYTES => {
-                self.checked(Err(format!("the line is longer than {MAX_LINE_BYTES} bytes")))
+                self.with_line_number(Err(format!("the line is longer than {MAX_LINE_BYTES} bytes")))
             }
-            None => self.checked(Err("unexpected end of the file".to_owned())),
+            None => self.with_line_number(Err("unexpected end of the file".to_owned())),
         }
     }
 
     /// Adds the current line number to an error.
-    fn checked<T>(&self, result: Result<T, String>) -> Result<T, SnapshotError> {
+    fn with_line_number<T>(&self, result: Result<T, String>) -> Result<T, SnapshotError> {
         result.map_err(|why| SnapshotError::Wrong { line: self.lines, why })
     }
 
-    fn nothing_left(&mut self) -> Result<(), SnapshotError> {
+    fn expect_eof(&mut self) -> Result<(), SnapshotError> {
         if self.input.fill_buf().map_err(SnapshotError::Io)?.is_empty() {
             return Ok(());
         }

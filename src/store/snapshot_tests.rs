@@ -31,11 +31,11 @@ impl History {
     }
 
     fn snapshot(&self) -> (SnapshotMeta, String) {
-        written(&self.store, self.last, self.sum)
+        encode(&self.store, self.last, self.sum)
     }
 }
 
-fn written(store: &Store, last: EntryId, sum: u32) -> (SnapshotMeta, String) {
+fn encode(store: &Store, last: EntryId, sum: u32) -> (SnapshotMeta, String) {
     let mut text = Vec::new();
     let meta = write(store, last, sum, &mut text).expect("a vector takes all");
     (meta, String::from_utf8(text).expect("UTF-8"))
@@ -45,13 +45,13 @@ fn append(session: Option<Session>, text: &str) -> Command {
     Command::Append { session, text: text.into() }
 }
 
-fn change(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
+fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
     let values = values.iter().map(|value| (*value).into()).collect();
     Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
 }
 
 /// Returns the first command of a log, which sets the cluster id and registers a disk.
-fn names(disk: u64) -> Command {
+fn register_disk(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
     Command::Names(Names { cluster: Some(ClusterId(disk)), disks }.into())
 }
@@ -59,19 +59,19 @@ fn names(disk: u64) -> Command {
 /// Returns the history behind the example in the module documentation.
 fn example() -> History {
     let client = ClientId { born: 1, nonce: 0x00c0_ffee_00c0_ffee };
-    let numbered = |seq| Some(Session { client, seq });
-    let dog = change(numbered(2), WriteKind::Append, "a", &["dog"]);
+    let session = |seq| Some(Session { client, seq });
+    let dog = write_command(session(2), WriteKind::Append, "a", &["dog"]);
     let mut history = History::default();
     for (term, command) in [
-        (1, names(0x9f3a_01c2_d4e5_f607)),
-        (1, append(numbered(1), "SET 5")),
+        (1, register_disk(0x9f3a_01c2_d4e5_f607)),
+        (1, append(session(1), "SET 5")),
         (1, append(None, "SET 6")),
         (2, Command::Noop),
         (3, Command::Noop),
-        (3, change(None, WriteKind::Put, "a", &["cat"])),
+        (3, write_command(None, WriteKind::Put, "a", &["cat"])),
         (3, dog.clone()),
         (3, append(None, "SET 7")),
-        (3, change(None, WriteKind::Put, "b", &[])),
+        (3, write_command(None, WriteKind::Put, "b", &[])),
         (4, Command::Noop),
         (4, Command::Readmit { node: NodeId(3), disk: DiskId(0x77aa_01c2_d4e5_f607) }),
         (4, dog),
@@ -82,7 +82,7 @@ fn example() -> History {
 }
 
 /// Returns a random valid command. Uses few sessions, so that retries and gaps are frequent.
-fn any_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
+fn random_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
     let client = ClientId { born: random.below(store.last_applied() + 1), nonce: random.below(3) };
     let client = if random.one_in(3) { client } else { ClientId { born: 0, nonce: random.below(5) } };
     let next = 1 + store.session_states().get(&client).map_or(0, |state| state.last_seq);
@@ -94,7 +94,7 @@ fn any_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
     };
     match random.below(12) {
         0 if store.last_applied().is_multiple_of(2) => Command::Noop,
-        0 => names(store.last_applied()),
+        0 => register_disk(store.last_applied()),
         1 => Command::Readmit { node: NodeId(1 + random.below(3)), disk: DiskId(random.next_u64()) },
         2..=4 => Command::Append { session, text: text(random) },
         5 | 6 => {
@@ -111,12 +111,12 @@ fn any_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
     }
 }
 
-fn any_history(random: &mut Random, entries: u64) -> History {
+fn random_history(random: &mut Random, entries: u64) -> History {
     let long: Arc<str> = "x".repeat(MAX_TEXT_BYTES - 4).into();
     let mut history = History::default();
     for _ in 0..entries {
         let term = history.last.term.max(1) + u64::from(random.one_in(20));
-        let command = any_command(random, &history.store, &long);
+        let command = random_command(random, &history.store, &long);
         history.add(term, command);
     }
     history
@@ -127,32 +127,32 @@ fn read_all(text: &[u8]) -> Result<(SnapshotMeta, Store), String> {
 }
 
 /// Recomputes the last line of an edited snapshot, so that the checksum does not mask the other checks.
-fn sealed(text: &str) -> String {
+fn with_valid_checksum(text: &str) -> String {
     let (body, _) = text.trim_end_matches('\n').rsplit_once('\n').expect("two lines");
     let lines = body.lines().count() + 1;
     format!("{body}\nend lines={lines} crc={:08x}\n", crc32(0, format!("{body}\n").as_bytes()))
 }
 
 #[test]
-fn the_example_in_the_modules_head_is_one() {
+fn module_doc_example_is_valid() {
     let head = include_str!("snapshot.rs").split("```").nth(1).expect("an example");
     let lines = head.lines().filter_map(|line| line.strip_prefix("//! ")).filter(|line| !["", "text"].contains(line));
-    let shown: String = lines.map(|line| format!("{line}\n")).collect();
+    let documented: String = lines.map(|line| format!("{line}\n")).collect();
     let history = example();
     let (meta, text) = history.snapshot();
-    assert_eq!(shown, text, "the head must show:\n{text}");
+    assert_eq!(documented, text, "the head must show:\n{text}");
     assert_eq!((meta.last, meta.sum), (EntryId::new(12, 4), history.sum));
     assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
     assert_eq!(read_all(text.as_bytes()), Ok((meta, history.store)));
 }
 
 #[test]
-fn any_store_comes_back_and_is_written_the_same() {
+fn random_stores_round_trip() {
     let mut random = Random::from_seed(11);
     for round in 0..cases(8) {
         // The first store is empty.
         let entries = random.below(600 * round.min(1));
-        let history = any_history(&mut random, entries);
+        let history = random_history(&mut random, entries);
         let (meta, text) = history.snapshot();
         assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
         // Reading must also work with a small buffer.
@@ -160,25 +160,25 @@ fn any_store_comes_back_and_is_written_the_same() {
         let (read_meta, read_store) = read(&mut input).unwrap_or_else(|error| panic!("round {round}: {error}"));
         assert_eq!(read_meta, meta);
         assert!(read_store == history.store, "round {round}");
-        assert!(written(&read_store, meta.last, meta.sum) == (meta, text), "round {round}");
+        assert!(encode(&read_store, meta.last, meta.sum) == (meta, text), "round {round}");
     }
 }
 
 /// Entries have the same effect on a restored store as on the original, even in sessions that span the snapshot.
 #[test]
-fn a_store_goes_on_from_a_snapshot_as_if_there_were_none() {
+fn restored_store_behaves_like_the_original() {
     let mut random = Random::from_seed(12);
     let mut seen = [0; 6];
     for _ in 0..cases(8) {
         let entries = 1 + random.below(800);
-        let history = any_history(&mut random, entries);
+        let history = random_history(&mut random, entries);
         let cut = random.below(entries + 1) as usize;
         let mut before = Store::new();
         for entry in &history.entries[..cut] {
             before.apply(entry);
         }
         let last = history.entries[..cut].last().map_or(EntryId::ZERO, |entry| entry.id);
-        let (_, text) = written(&before, last, 5);
+        let (_, text) = encode(&before, last, 5);
         let (_, mut store) = read_all(text.as_bytes()).expect("it was written so");
         for (entry, answer) in history.entries.iter().zip(&history.answers).skip(cut) {
             assert_eq!(store.apply(entry), *answer, "{entry:?}");
@@ -220,27 +220,27 @@ fn evicted_sessions_stay_evicted() {
     assert_eq!(store.apply(&late), Applied::Expired);
     let fewer = text.replacen(" sessions=1024", " sessions=1023", 1);
     let last_session = fewer.rfind("session ").expect("a session");
-    let fewer = sealed(&format!("{}end\n", &fewer[..last_session]));
-    assert!(read_all(fewer.as_bytes()).is_err_and(|why| why.contains("evicted beyond")));
+    let fewer = with_valid_checksum(&format!("{}end\n", &fewer[..last_session]));
+    assert!(read_all(fewer.as_bytes()).is_err_and(|error| error.contains("evicted beyond")));
 }
 
 #[test]
-fn any_changed_byte_is_found() {
+fn any_changed_byte_is_detected() {
     let (_, text) = example().snapshot();
     let mut bytes = text.into_bytes();
     for at in 0..bytes.len() {
-        let right = bytes[at];
+        let original = bytes[at];
         // With `CASES=20` the test tries all 255 other values of the byte.
         for other in 1..=cases(13).min(255) {
-            bytes[at] = right ^ (other as u8).reverse_bits();
-            assert!(read_all(&bytes).is_err(), "byte {at} is {} instead of {right}", bytes[at]);
+            bytes[at] = original ^ (other as u8).reverse_bits();
+            assert!(read_all(&bytes).is_err(), "byte {at} is {} instead of {original}", bytes[at]);
         }
-        bytes[at] = right;
+        bytes[at] = original;
         assert!(read_all(&bytes[..at]).is_err(), "cut off at {at}");
         let mut without = bytes.clone();
         without.remove(at);
         assert!(read_all(&without).is_err(), "without byte {at}");
-        for more in [right, b'\n', b' ', b'0', 0] {
+        for more in [original, b'\n', b' ', b'0', 0] {
             let mut with = bytes.clone();
             with.insert(at, more);
             assert!(read_all(&with).is_err(), "one more at {at}");
@@ -254,25 +254,25 @@ fn any_changed_byte_is_found() {
 /// If an edited snapshot with a recomputed checksum is accepted, writing its store must reproduce the edited text. The
 /// test removes, duplicates and replaces each character.
 #[test]
-fn what_reads_is_written_so() {
+fn encoding_is_canonical() {
     let (_, text) = example().snapshot();
-    let mut taken = 0;
+    let mut accepted = 0;
     for at in 0..text.len() {
         let (before, after) = (&text[..at], &text[at + 1..]);
         let others = "0123456789 @\"\\=-ag\n".chars().map(|letter| format!("{before}{letter}{after}"));
         for changed in others.chain([format!("{before}{after}"), format!("{before}{}", &text[at - at.min(1)..])]) {
-            let changed = sealed(&changed);
+            let changed = with_valid_checksum(&changed);
             if let Ok((meta, store)) = read_all(changed.as_bytes()) {
-                taken += usize::from(changed != text);
-                assert_eq!(written(&store, meta.last, meta.sum), (meta, changed));
+                accepted += usize::from(changed != text);
+                assert_eq!(encode(&store, meta.last, meta.sum), (meta, changed));
             }
         }
     }
-    assert!(taken > 100, "only {taken} were other snapshots");
+    assert!(accepted > 100, "only {accepted} were other snapshots");
 }
 
 #[test]
-fn what_no_entries_can_have_brought_is_refused() {
+fn impossible_states_are_rejected() {
     let (_, text) = example().snapshot();
     let cases = [
         (
@@ -311,16 +311,16 @@ fn what_no_entries_can_have_brought_is_refused() {
     ];
     for (from, to, expected) in cases {
         assert_eq!(text.matches(from).count(), 1, "{from:?} in\n{text}");
-        let changed = sealed(&text.replacen(from, to, 1));
+        let changed = with_valid_checksum(&text.replacen(from, to, 1));
         match read_all(changed.as_bytes()) {
             Ok(_) => panic!("{to:?} was taken instead of {from:?}"),
-            Err(why) => assert!(why.contains(expected), "{to:?}: {why}"),
+            Err(error) => assert!(error.contains(expected), "{to:?}: {error}"),
         }
     }
     let twice = |line: &str, count: &str, more: &str| {
         let twice = text.replacen(line, &format!("{line}{line}"), 1).replacen(count, more, 1);
         assert!(twice.len() == text.len() + line.len());
-        read_all(sealed(&twice).as_bytes()).err().unwrap_or_default()
+        read_all(with_valid_checksum(&twice).as_bytes()).err().unwrap_or_default()
     };
     let node = twice("disk node_3 disk=77aa01c2d4e5f607 since=11@4\n", "disks=2", "disks=3");
     assert!(node.contains("node_3 is out of order"), "{node}");
@@ -328,31 +328,34 @@ fn what_no_entries_can_have_brought_is_refused() {
     assert!(session.contains("session 1-00c0ffee00c0ffee is out of order"), "{session}");
     let line = "session 1-00c0ffee00c0ffee last=2 used=12 2@1 7@3\n";
     let both = text.replacen(line, &format!("{line}session 4-0000000000000000 last=1 used=12 9@3\n"), 1);
-    let both = read_all(sealed(&both.replacen("sessions=1", "sessions=2", 1)).as_bytes()).err().unwrap_or_default();
+    let both = read_all(with_valid_checksum(&both.replacen("sessions=1", "sessions=2", 1)).as_bytes())
+        .err()
+        .unwrap_or_default();
     assert!(both.contains("were both used last at 12"), "{both}");
 }
 
 /// Strings and lists at their size limits are accepted, and larger ones are rejected.
 #[test]
-fn the_longest_lines_and_lists() {
+fn size_limits_are_enforced() {
     let mut history = History::default();
     history.add(1, append(None, &"\u{7f}".repeat(MAX_TEXT_BYTES)));
     let half = "\u{1}".repeat(MAX_TEXT_BYTES / 2 - 3);
-    history.add(1, change(None, WriteKind::Append, "log", &[&half, &half]));
+    history.add(1, write_command(None, WriteKind::Append, "log", &[&half, &half]));
     let key = "\u{7f}".repeat(MAX_KEY_BYTES);
-    history.add(1, change(None, WriteKind::Put, &key, &[&"\u{85}".repeat((MAX_TEXT_BYTES - MAX_KEY_BYTES) / 2)]));
+    history
+        .add(1, write_command(None, WriteKind::Put, &key, &[&"\u{85}".repeat((MAX_TEXT_BYTES - MAX_KEY_BYTES) / 2)]));
     let (meta, text) = history.snapshot();
     assert_eq!(read_all(text.as_bytes()), Ok((meta, history.store)));
 
     let longer = text.replacen("string 1@1 \"", "string 1@1 \"x", 1);
-    let why = read_all(sealed(&longer).as_bytes()).err().unwrap_or_default();
-    assert_eq!(why, "line 2 of the snapshot: the string has 65537 bytes, at most 65536 are allowed");
+    let error = read_all(with_valid_checksum(&longer).as_bytes()).err().unwrap_or_default();
+    assert_eq!(error, "line 2 of the snapshot: the string has 65537 bytes, at most 65536 are allowed");
     let endless = text.replacen("string 1@1 \"", &format!("string 1@1 \"{}", "x".repeat(MAX_LINE_BYTES)), 1);
-    let why = read_all(endless.as_bytes()).err().unwrap_or_default();
-    assert_eq!(why, "line 2 of the snapshot: the line is longer than 1048576 bytes");
+    let error = read_all(endless.as_bytes()).err().unwrap_or_default();
+    assert_eq!(error, "line 2 of the snapshot: the line is longer than 1048576 bytes");
     let group = text.replacen("string 1@1 ", "string 2@1 ", 1);
-    let why = read_all(sealed(&group).as_bytes()).err().unwrap_or_default();
-    assert!(why.contains("entry 2@1 has more than 1024 strings or 65536 bytes"), "{why}");
+    let error = read_all(with_valid_checksum(&group).as_bytes()).err().unwrap_or_default();
+    assert!(error.contains("entry 2@1 has more than 1024 strings or 65536 bytes"), "{error}");
 
     let list = |values: usize, value: &str| {
         let mut text = format!(
@@ -360,20 +363,22 @@ fn the_longest_lines_and_lists() {
              values={values}\n"
         );
         text.extend((0..values).map(|_| format!("value \"{value}\"\n")));
-        read_all(sealed(&(text + "end\n")).as_bytes()).map(|_| ())
+        read_all(with_valid_checksum(&(text + "end\n")).as_bytes()).map(|_| ())
     };
     assert_eq!(list(64 * 1024, ""), Ok(()));
-    assert!(list(64 * 1024 + 1, "").is_err_and(|why| why.starts_with("line 65539 of the snapshot: the list of \"a\"")));
+    assert!(
+        list(64 * 1024 + 1, "").is_err_and(|error| error.starts_with("line 65539 of the snapshot: the list of \"a\""))
+    );
     assert_eq!(list(16, &"x".repeat(64 * 1024)), Ok(()));
-    assert!(list(17, &"x".repeat(64 * 1024)).is_err_and(|why| why.contains("1048576 bytes")));
+    assert!(list(17, &"x".repeat(64 * 1024)).is_err_and(|error| error.contains("1048576 bytes")));
 }
 
 #[test]
 fn a_failed_write_is_an_error() {
     let history = example();
     let len = history.snapshot().1.len();
-    for room in 0..=len {
-        let written = write(&history.store, history.last, history.sum, &mut &mut vec![0; room][..]);
-        assert_eq!(written.is_ok(), room == len, "{room} of {len} bytes");
+    for capacity in 0..=len {
+        let written = write(&history.store, history.last, history.sum, &mut &mut vec![0; capacity][..]);
+        assert_eq!(written.is_ok(), capacity == len, "{capacity} of {len} bytes");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::types::{EntryId, Index};
 
 /// The number of strings per chunk. Clones share their chunks, so an append copies at most the last chunk.
-const CHUNK: usize = 1024;
+const CHUNK_LEN: usize = 1024;
 
 /// A string, and the id of the entry that added it.
 type Item = (EntryId, Arc<str>);
@@ -21,14 +21,14 @@ pub struct LogStrings {
 impl LogStrings {
     pub(super) fn push(&mut self, id: EntryId, text: Arc<str>) {
         self.bytes += text.len() as u64;
-        match self.chunks.last_mut().filter(|chunk| chunk.len() < CHUNK) {
+        match self.chunks.last_mut().filter(|chunk| chunk.len() < CHUNK_LEN) {
             Some(chunk) => Arc::make_mut(chunk).push((id, text)),
             None => self.chunks.push(Arc::new(vec![(id, text)])),
         }
     }
 
     pub fn len(&self) -> usize {
-        self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
+        self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK_LEN + last.len())
     }
 
     /// Returns the total length of the strings in bytes.
@@ -45,9 +45,9 @@ impl LogStrings {
     }
 
     /// Iterates over the strings, starting at the zero-based `position`.
-    pub fn since(&self, place: usize) -> impl Iterator<Item = &Item> {
-        let chunks = self.chunks.get(place / CHUNK..).unwrap_or_default();
-        chunks.iter().flat_map(|chunk| chunk.iter()).skip(place % CHUNK)
+    pub fn since(&self, position: usize) -> impl Iterator<Item = &Item> {
+        let chunks = self.chunks.get(position / CHUNK_LEN..).unwrap_or_default();
+        chunks.iter().flat_map(|chunk| chunk.iter()).skip(position % CHUNK_LEN)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Item> {
@@ -56,17 +56,18 @@ impl LogStrings {
 
     /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`,
     /// because logs that have diverged never match again.
-    pub(super) fn goes_on_from(&self, earlier: &LogStrings) -> bool {
-        let recent = earlier.len().saturating_sub(CHUNK);
-        self.since(recent).take(earlier.len() - recent).eq(earlier.since(recent))
+    pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
+        let start = earlier.len().saturating_sub(CHUNK_LEN);
+        self.since(start).take(earlier.len() - start).eq(earlier.since(start))
     }
 
     /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
     pub fn place_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
-        let before = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
-        let place = self.chunks.get(before).map(|chunk| before * CHUNK + chunk.partition_point(is_before));
-        place.unwrap_or(self.len())
+        let chunk_index = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
+        let position =
+            self.chunks.get(chunk_index).map(|chunk| chunk_index * CHUNK_LEN + chunk.partition_point(is_before));
+        position.unwrap_or(self.len())
     }
 }
 
@@ -75,25 +76,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_are_one_list_and_a_copy_stays_as_it_was() {
-        let (mut strings, mut all, mut copies) = (LogStrings::default(), Vec::new(), Vec::new());
+    fn chunks_act_as_one_list_and_clones_are_independent() {
+        let (mut strings, mut expected, mut copies) = (LogStrings::default(), Vec::new(), Vec::new());
         // Entries with odd indexes add three strings each, and the others add none.
-        for at in 0..2 * CHUNK as u64 + 10 {
+        for at in 0..2 * CHUNK_LEN as u64 + 10 {
             let string: Item = (EntryId::new(at / 3 * 2 + 1, 1), at.to_string().into());
-            if at as usize % CHUNK < 2 || at as usize % CHUNK > CHUNK - 2 {
-                copies.push((strings.clone(), all.clone()));
+            if at as usize % CHUNK_LEN < 2 || at as usize % CHUNK_LEN > CHUNK_LEN - 2 {
+                copies.push((strings.clone(), expected.clone()));
             }
             strings.push(string.0, string.1.clone());
-            all.push(string);
+            expected.push(string);
         }
-        copies.push((strings, all));
-        for (strings, all) in copies {
-            assert!(strings.iter().eq(&all), "{} strings", all.len());
-            assert_eq!((strings.len(), strings.is_empty(), strings.last()), (all.len(), all.is_empty(), all.last()));
-            for place in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK, 9 * CHUNK] {
-                assert!(strings.since(place).eq(all.iter().skip(place)), "{place} of {}", all.len());
-                let index = place as Index;
-                assert_eq!(strings.place_of(index), all.partition_point(|(id, _)| id.index < index));
+        copies.push((strings, expected));
+        for (strings, expected) in copies {
+            assert!(strings.iter().eq(&expected), "{} strings", expected.len());
+            assert_eq!(
+                (strings.len(), strings.is_empty(), strings.last()),
+                (expected.len(), expected.is_empty(), expected.last())
+            );
+            for position in [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 2 * CHUNK_LEN, 9 * CHUNK_LEN] {
+                assert!(strings.since(position).eq(expected.iter().skip(position)), "{position} of {}", expected.len());
+                let index = position as Index;
+                assert_eq!(strings.place_of(index), expected.partition_point(|(id, _)| id.index < index));
             }
         }
     }

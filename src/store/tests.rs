@@ -11,13 +11,13 @@ struct Fixture {
 
 impl Fixture {
     /// Returns a store with a cluster id, which enables the store-wide limits.
-    fn named() -> Fixture {
+    fn with_cluster_id() -> Fixture {
         let mut fixture = Fixture::default();
-        fixture.name_cluster();
+        fixture.set_cluster_id();
         fixture
     }
 
-    fn name_cluster(&mut self) {
+    fn set_cluster_id(&mut self) {
         let names = Names { cluster: Some(ClusterId(1)), disks: BTreeMap::new() };
         assert_eq!(self.apply(Command::Names(names.into())), Applied::Noop);
     }
@@ -35,15 +35,15 @@ impl Fixture {
         self.apply(Command::Append { session: Some(Session { client, seq }), text: format!("{client} {seq}").into() })
     }
 
-    fn plain(&mut self, text: &str) -> Applied {
+    fn append_without_session(&mut self, text: &str) -> Applied {
         self.apply(Command::Append { session: None, text: text.into() })
     }
 
     fn write(&mut self, kind: WriteKind, key: &str, values: &[&str]) -> Applied {
-        self.write_as(None, kind, key, values)
+        self.write_in_session(None, kind, key, values)
     }
 
-    fn write_as(&mut self, session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Applied {
+    fn write_in_session(&mut self, session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Applied {
         let values = values.iter().map(|value| (*value).into()).collect();
         self.apply(Command::Write {
             session,
@@ -66,7 +66,7 @@ impl Fixture {
     }
 
     /// Returns a session id as a node would issue it, with `born` set to the last applied index.
-    fn born(&self, nonce: u64) -> ClientId {
+    fn new_client(&self, nonce: u64) -> ClientId {
         ClientId { born: self.store.last_applied(), nonce }
     }
 }
@@ -86,7 +86,7 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     fixture.append(clients[0], 1);
     fixture.append(clients[1], 9);
     let third_used = 3;
-    let newcomer = fixture.born(u64::MAX);
+    let newcomer = fixture.new_client(u64::MAX);
     assert!(matches!(fixture.append(newcomer, 1), Applied::Ok(_)));
     assert_eq!(fixture.store.evicted_through(), third_used);
     assert!(matches!(fixture.append(clients[0], 1), Applied::Repeated(_)));
@@ -98,7 +98,7 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
 }
 
 /// Returns how many whole entries fit on one page. The first entry always fits.
-fn fitting(entries: &[&[&str]], max_count: usize, max_bytes: usize) -> usize {
+fn count_fitting(entries: &[&[&str]], max_count: usize, max_bytes: usize) -> usize {
     let fits = |number: &usize| {
         let texts = entries[..*number].concat();
         let bytes: usize = texts.iter().map(|text| text.len() + "\"\"".len()).sum();
@@ -108,28 +108,33 @@ fn fitting(entries: &[&[&str]], max_count: usize, max_bytes: usize) -> usize {
 }
 
 #[test]
-fn a_page_of_any_size_has_what_fits_and_leads_to_the_next() {
+fn pages_respect_limits_and_point_to_the_next_page() {
     let entries: [&[&str]; 5] = [&["a"], &["bb", "", "c"], &["dddddddddd"], &["e", "f"], &["g"]];
     let mut fixture = Fixture::default();
     assert_eq!(fixture.store.strings_from(0, 10, 100), LogPage { strings: vec![], next: 1 });
     entries.iter().for_each(|texts| _ = fixture.write(WriteKind::Append, "log", texts));
-    let all = entries.concat();
-    fixture.write(WriteKind::Put, "a", &all);
-    let one_by_one: Vec<&[&str]> = all.chunks(1).collect();
+    let all_strings = entries.concat();
+    fixture.write(WriteKind::Put, "a", &all_strings);
+    let one_by_one: Vec<&[&str]> = all_strings.chunks(1).collect();
     for (count, bytes) in (0..10).flat_map(|count| (0..40).map(move |bytes| (count, bytes))) {
         for from in 0..=entries.len() {
             let page = fixture.store.strings_from(from as u64 + 1, count, bytes);
-            let end = from + fitting(&entries[from..], count, bytes);
+            let end = from + count_fitting(&entries[from..], count, bytes);
             let texts: Vec<&str> = page.strings.iter().map(|(_, text)| &**text).collect();
             // The last page also skips the entry that wrote the other key.
             let next = if end == entries.len() { end + 2 } else { end + 1 };
             assert_eq!((texts, page.next), (entries[from..end].concat(), next as u64), "{from} {count} {bytes}");
         }
-        for (key, from) in ["a", "log"].into_iter().flat_map(|key| (0..=all.len()).map(move |from| (key, from))) {
+        for (key, from) in ["a", "log"].into_iter().flat_map(|key| (0..=all_strings.len()).map(move |from| (key, from)))
+        {
             let page = fixture.store.get(key, from as u64 + 1, count, bytes).expect("it is there");
-            let end = from + fitting(&one_by_one[from..], count, bytes);
+            let end = from + count_fitting(&one_by_one[from..], count, bytes);
             let texts: Vec<&str> = page.values.iter().map(|text| &**text).collect();
-            assert_eq!((texts, page.next), (all[from..end].to_vec(), end as u64 + 1), "{key} {from} {count} {bytes}");
+            assert_eq!(
+                (texts, page.next),
+                (all_strings[from..end].to_vec(), end as u64 + 1),
+                "{key} {from} {count} {bytes}"
+            );
             assert_eq!((page.total, page.changed.index), (8, if key == "a" { 6 } else { 5 }));
         }
     }
@@ -139,7 +144,7 @@ fn a_page_of_any_size_has_what_fits_and_leads_to_the_next() {
 }
 
 #[test]
-fn refusals_are_explained() {
+fn rejections_have_messages() {
     assert!(Applied::Gap { expected: 4 }.to_string().starts_with("expected 4"));
     assert!(Applied::Expired.to_string().contains("not applied now"));
     assert!(Applied::Forgotten.to_string().contains("not applied again"));
@@ -153,7 +158,7 @@ fn owned(texts: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn put_replaces_and_append_adds_or_puts() {
+fn put_replaces_and_append_extends_or_creates() {
     use WriteKind::{Append, Put};
     let mut fixture = Fixture::default();
     assert_eq!(fixture.list("a"), None);
@@ -177,18 +182,18 @@ fn put_replaces_and_append_adds_or_puts() {
 fn the_labs_log_is_the_list_of_one_key() {
     let mut fixture = Fixture::default();
     assert_eq!((fixture.list("log"), fixture.store.keys_len()), (None, 0));
-    fixture.plain("one");
+    fixture.append_without_session("one");
     assert_eq!(fixture.write(WriteKind::Append, "log", &["two", "three"]), ok(2));
     assert_eq!(fixture.write(WriteKind::Put, "log", &["four"]), ok(3), "it only grows");
     fixture.write(WriteKind::Put, "b", &["x"]);
     assert_eq!(fixture.list("log"), Some((owned(&["one", "two", "three", "four"]), 3)));
-    let places: Vec<Index> = fixture.store.strings().iter().map(|(id, _)| id.index).collect();
-    assert_eq!(places, [1, 2, 2, 3]);
+    let indexes: Vec<Index> = fixture.store.strings().iter().map(|(id, _)| id.index).collect();
+    assert_eq!(indexes, [1, 2, 2, 3]);
     assert_eq!(fixture.store.keys_len(), 2);
 }
 
 #[test]
-fn keys_come_in_the_order_of_their_bytes_with_the_log_among_them() {
+fn keys_are_sorted_and_include_the_log_key() {
     let mut fixture = Fixture::default();
     assert_eq!(fixture.store.keys(None, 10), KeysPage { keys: vec![], next: None });
     for (key, count) in [("z", 1), ("a", 2), ("m", 0), ("lof", 1), ("log2", 3)] {
@@ -200,7 +205,7 @@ fn keys_come_in_the_order_of_their_bytes_with_the_log_among_them() {
         (keys.join(" "), page.next.map(|key| key.to_string()))
     };
     assert_eq!(page(&fixture, None, 10), ("a=2 lof=1 log2=3 m=0 z=1".into(), None), "the log has no string yet");
-    fixture.plain("x");
+    fixture.append_without_session("x");
     assert_eq!(page(&fixture, None, 10), ("a=2 lof=1 log=1 log2=3 m=0 z=1".into(), None));
     assert_eq!(page(&fixture, None, 6).1, None);
     assert_eq!(page(&fixture, None, 2), ("a=2 lof=1".into(), Some("log".into())));
@@ -211,7 +216,7 @@ fn keys_come_in_the_order_of_their_bytes_with_the_log_among_them() {
 }
 
 #[test]
-fn a_full_list_takes_no_more_and_a_put_makes_room() {
+fn full_list_rejects_appends_until_replaced() {
     let mut fixture = Fixture::default();
     let long = "x".repeat(MAX_TEXT_BYTES - 1);
     for _ in 0..16 {
@@ -233,36 +238,40 @@ fn a_full_list_takes_no_more_and_a_put_makes_room() {
     assert_eq!(fixture.write(WriteKind::Append, "b", &[""]), full(next));
     assert_eq!(fixture.list("b").map(|(values, changed)| (values.len(), changed)), Some((MAX_LIST_VALUES, next - 1)));
     for _ in 0..17 {
-        assert!(matches!(fixture.plain(&long), Applied::Ok(_)), "the lab's log has no such limit");
+        assert!(matches!(fixture.append_without_session(&long), Applied::Ok(_)), "the lab's log has no such limit");
     }
 }
 
 #[test]
-fn all_lists_together_have_a_bound_and_a_shorter_list_makes_room() {
-    let mut fixture = Fixture::named();
+fn total_size_is_limited_and_shrinking_a_list_frees_space() {
+    let mut fixture = Fixture::with_cluster_id();
     let empty = [""; MAX_VALUES];
     let mut lists = 0usize;
     while matches!(fixture.write(WriteKind::Put, &format!("list {lists}"), &empty), Applied::Ok(_)) {
         lists += 1;
     }
-    let each = weight("list 100", MAX_VALUES, 0);
-    assert!(lists.abs_diff(MAX_KEPT_BYTES / each) <= 1, "{lists} lists of strings without text weigh {each} each");
+    let list_size = memory_size("list 100", MAX_VALUES, 0);
+    assert!(
+        lists.abs_diff(MAX_KEPT_BYTES / list_size) <= 1,
+        "{lists} lists of strings without text weigh {list_size} each"
+    );
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(is_full(fixture.write(WriteKind::Append, "list 1", &empty)));
-    let client = fixture.born(7);
+    let client = fixture.new_client(7);
     let session = Some(Session { client, seq: 1 });
-    assert!(is_full(fixture.write_as(session, WriteKind::Put, "one more", &empty)));
+    assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)));
     fixture.write(WriteKind::Put, "list 1", &[]);
-    assert!(is_full(fixture.write_as(session, WriteKind::Put, "one more", &empty)), "a retry hears the same");
+    assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)), "a retry hears the same");
     assert!(matches!(fixture.write(WriteKind::Put, "another", &empty[..MAX_VALUES - 8]), Applied::Ok(_)));
-    let kept = fixture.store.lists.iter().map(|(key, list)| weight(key, list.values.len(), list.bytes)).sum::<usize>();
-    assert_eq!(fixture.store.kept_bytes, kept);
-    assert!(matches!(fixture.plain("x"), Applied::Ok(_)), "the lab's log goes on");
+    let total =
+        fixture.store.lists.iter().map(|(key, list)| memory_size(key, list.values.len(), list.bytes)).sum::<usize>();
+    assert_eq!(fixture.store.memory_bytes, total);
+    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the lab's log goes on");
 }
 
 #[test]
-fn the_number_of_keys_has_a_bound() {
-    let mut fixture = Fixture::named();
+fn number_of_keys_is_limited() {
+    let mut fixture = Fixture::with_cluster_id();
     fixture.put_keys(MAX_KEYS, 1);
     let refused = fixture.write(WriteKind::Append, "one more", &["x"]);
     assert!(matches!(refused, Applied::Full { .. }) && refused.to_string().contains("65536 keys"), "{refused}");
@@ -272,55 +281,56 @@ fn the_number_of_keys_has_a_bound() {
 /// Format 1 had neither store-wide limits nor an entry that sets the cluster id.
 #[test]
 #[ignore = "long"]
-fn what_was_accepted_without_a_limit_stays() {
+fn data_written_before_the_limits_is_kept() {
     const WIDTH: usize = 250;
-    const KEYS: usize = MAX_KEPT_BYTES / (KEY_BYTES + WIDTH) + 10;
+    const KEYS: usize = MAX_KEPT_BYTES / (KEY_OVERHEAD_BYTES + WIDTH) + 10;
     const _: () = assert!(KEYS > MAX_KEYS);
     let mut fixture = Fixture::default();
     fixture.put_keys(KEYS, WIDTH);
-    assert!(fixture.store.kept_bytes > MAX_KEPT_BYTES);
-    fixture.name_cluster();
+    assert!(fixture.store.memory_bytes > MAX_KEPT_BYTES);
+    fixture.set_cluster_id();
     let mut snapshot = Vec::new();
     let last = EntryId::new(fixture.store.last_applied(), 1);
     snapshot::write(&fixture.store, last, 7, &mut snapshot).unwrap();
     let (_, store) = snapshot::read(&mut &snapshot[..]).unwrap();
     assert!(store == fixture.store && store.lists().len() == KEYS, "{} of {KEYS} keys", store.lists().len());
-    let known = format!("{:0WIDTH$}", 1);
+    let existing_key = format!("{:0WIDTH$}", 1);
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(
-        is_full(fixture.write(WriteKind::Put, "new", &[])) && is_full(fixture.write(WriteKind::Append, &known, &["x"]))
+        is_full(fixture.write(WriteKind::Put, "new", &[]))
+            && is_full(fixture.write(WriteKind::Append, &existing_key, &["x"]))
     );
-    assert!(!is_full(fixture.write(WriteKind::Put, &known, &[])));
+    assert!(!is_full(fixture.write(WriteKind::Put, &existing_key, &[])));
 }
 
 /// Once the client has been told that nothing was appended, a delayed duplicate must not succeed.
 #[test]
-fn a_refusal_of_a_full_list_uses_its_number_up() {
+fn rejected_append_consumes_its_sequence_number() {
     let mut fixture = Fixture::default();
     for _ in 0..64 {
         fixture.write(WriteKind::Append, "a", &[""; MAX_VALUES]);
     }
-    let client = fixture.born(7);
+    let client = fixture.new_client(7);
     let session = |seq| Some(Session { client, seq });
     let full = Applied::Full { id: fixture.next() };
-    assert_eq!(fixture.write_as(session(1), WriteKind::Append, "a", &["x"]), full);
+    assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full);
     assert!(
-        matches!(fixture.write_as(session(2), WriteKind::Put, "a", &["y"]), Applied::Ok(_)),
+        matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Ok(_)),
         "what follows goes on"
     );
-    assert_eq!(fixture.write_as(session(1), WriteKind::Append, "a", &["x"]), full, "though there is room now");
-    assert!(matches!(fixture.write_as(session(2), WriteKind::Put, "a", &["y"]), Applied::Repeated(_)));
+    assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "though there is room now");
+    assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Repeated(_)));
     assert_eq!(fixture.list("a").map(|(values, _)| values), Some(owned(&["y"])));
     for seq in 3..3 + SESSION_ANSWERS as u64 {
         fixture.append(client, seq);
     }
-    let forgotten = fixture.write_as(session(1), WriteKind::Append, "a", &["x"]);
+    let forgotten = fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]);
     assert_eq!(forgotten, Applied::Forgotten, "with the session's other old answers");
     assert!(fixture.store.session_states()[&client].full.is_empty());
 }
 
 #[test]
-fn readmitted_disks_are_kept_the_last_of_each_node() {
+fn latest_readmitted_disk_of_each_node_is_kept() {
     let mut fixture = Fixture::default();
     assert!(fixture.store.identity().disks.is_empty());
     for (index, node, disk) in [(1, 3, 7), (2, 1, 8), (3, 3, 9)] {

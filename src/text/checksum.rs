@@ -12,12 +12,12 @@
 const POLYNOMIAL: u32 = 0xedb8_8320;
 const LANES: usize = 4;
 /// The number of eight-byte blocks per lane.
-const LANE: usize = 32;
+const BLOCKS_PER_LANE: usize = 32;
 
 /// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
 static TABLES: [[u32; 256]; 8] = tables();
 /// `SHIFT_TABLES[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
-static OVER_LANE: [[u32; 256]; 4] = over_lane();
+static SHIFT_TABLES: [[u32; 256]; 4] = build_shift_tables();
 
 const fn tables() -> [[u32; 256]; 8] {
     let mut tables = [[0; 256]; 8];
@@ -36,8 +36,8 @@ const fn tables() -> [[u32; 256]; 8] {
     while table < 8 {
         let mut byte = 0;
         while byte < 256 {
-            let before: u32 = tables[table - 1][byte];
-            tables[table][byte] = (before >> 8) ^ tables[0][(before & 0xff) as usize];
+            let previous: u32 = tables[table - 1][byte];
+            tables[table][byte] = (previous >> 8) ^ tables[0][(previous & 0xff) as usize];
             byte += 1;
         }
         table += 1;
@@ -46,14 +46,14 @@ const fn tables() -> [[u32; 256]; 8] {
 }
 
 /// Builds [`SHIFT_TABLES`]. The raw CRC is linear, so each entry is the XOR of the entries for its single bits.
-const fn over_lane() -> [[u32; 256]; 4] {
+const fn build_shift_tables() -> [[u32; 256]; 4] {
     let bytes = tables()[0];
-    let mut over = [[0; 256]; 4];
+    let mut shift = [[0; 256]; 4];
     let mut bit = 0;
     while bit < 32 {
         let mut crc: u32 = 1 << bit;
         let mut zero = 0;
-        while zero < 8 * LANE {
+        while zero < 8 * BLOCKS_PER_LANE {
             crc = (crc >> 8) ^ bytes[(crc & 0xff) as usize];
             zero += 1;
         }
@@ -61,34 +61,34 @@ const fn over_lane() -> [[u32; 256]; 4] {
         let (table, high) = (bit / 8, 1 << (bit % 8));
         let mut rest = 0;
         while rest < high {
-            over[table][high + rest] = over[table][rest] ^ crc;
+            shift[table][high + rest] = shift[table][rest] ^ crc;
             rest += 1;
         }
         bit += 1;
     }
-    over
+    shift
 }
 
 /// Returns the CRC-32 of `bytes`, continuing from the checksum of the preceding bytes (initially 0).
 /// `crc32(crc32(0, a), b)` is the checksum of `a` followed by `b`.
-pub fn crc32(sum: u32, bytes: &[u8]) -> u32 {
-    let mut crc = !sum;
+pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
+    let mut crc = !initial;
     let (blocks, rest) = bytes.as_chunks::<8>();
-    let (groups, _) = blocks.as_chunks::<LANE>().0.as_chunks::<LANES>();
+    let (groups, _) = blocks.as_chunks::<BLOCKS_PER_LANE>().0.as_chunks::<LANES>();
     for group in groups {
         // Unrolled, because with several codegen units an iterator over the lanes costs one call per block.
         let [first, second, third, fourth] = group;
         let [mut a, mut b, mut c, mut d] = [crc, 0, 0, 0];
-        for at in 0..LANE {
-            a = block(a, first[at]);
-            b = block(b, second[at]);
-            c = block(c, third[at]);
-            d = block(d, fourth[at]);
+        for at in 0..BLOCKS_PER_LANE {
+            a = update_block(a, first[at]);
+            b = update_block(b, second[at]);
+            c = update_block(c, third[at]);
+            d = update_block(d, fourth[at]);
         }
-        crc = after_lane(after_lane(after_lane(a) ^ b) ^ c) ^ d;
+        crc = shift_lane(shift_lane(shift_lane(a) ^ b) ^ c) ^ d;
     }
-    for bytes in &blocks[groups.len() * LANES * LANE..] {
-        crc = block(crc, *bytes);
+    for bytes in &blocks[groups.len() * LANES * BLOCKS_PER_LANE..] {
+        crc = update_block(crc, *bytes);
     }
     for byte in rest {
         crc = (crc >> 8) ^ TABLES[0][((crc ^ u32::from(*byte)) & 0xff) as usize];
@@ -98,7 +98,7 @@ pub fn crc32(sum: u32, bytes: &[u8]) -> u32 {
 
 /// Advances the CRC over eight bytes.
 #[inline(always)]
-fn block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
+fn update_block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
     let [a, b, c, d] = (crc ^ u32::from_le_bytes([a, b, c, d])).to_le_bytes();
     TABLES[7][a as usize]
         ^ TABLES[6][b as usize]
@@ -112,9 +112,12 @@ fn block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
 
 /// Advances the CRC over one lane of zero bytes.
 #[inline]
-fn after_lane(crc: u32) -> u32 {
+fn shift_lane(crc: u32) -> u32 {
     let [a, b, c, d] = crc.to_le_bytes();
-    OVER_LANE[0][a as usize] ^ OVER_LANE[1][b as usize] ^ OVER_LANE[2][c as usize] ^ OVER_LANE[3][d as usize]
+    SHIFT_TABLES[0][a as usize]
+        ^ SHIFT_TABLES[1][b as usize]
+        ^ SHIFT_TABLES[2][c as usize]
+        ^ SHIFT_TABLES[3][d as usize]
 }
 
 #[cfg(test)]
@@ -123,7 +126,7 @@ mod tests {
     use super::*;
 
     /// A bit-by-bit reference implementation.
-    fn slow(bytes: &[u8]) -> u32 {
+    fn reference_crc32(bytes: &[u8]) -> u32 {
         let mut crc = u32::MAX;
         for byte in bytes {
             crc ^= u32::from(*byte);
@@ -136,18 +139,18 @@ mod tests {
 
     /// The standard check value of CRC-32, as listed in CRC catalogues.
     #[test]
-    fn the_known_check_value() {
+    fn matches_the_standard_check_value() {
         assert_eq!(crc32(0, b"123456789"), 0xcbf4_3926);
     }
 
     #[test]
-    fn as_the_definition_says_whatever_the_length_and_the_cut() {
+    fn matches_the_reference_for_any_length_and_split() {
         let mut random = Random::from_seed(1);
         for len in (0..200).chain(1000..1060).chain(3050..3100) {
             let bytes: Vec<u8> = (0..len).map(|_| random.next_u64() as u8).collect();
             let (a, b) = bytes.split_at(random.below(len + 1) as usize);
-            assert_eq!(crc32(0, &bytes), slow(&bytes));
-            assert_eq!(crc32(crc32(0, a), b), slow(&bytes));
+            assert_eq!(crc32(0, &bytes), reference_crc32(&bytes));
+            assert_eq!(crc32(crc32(0, a), b), reference_crc32(&bytes));
         }
     }
 }

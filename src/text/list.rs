@@ -2,7 +2,7 @@
 
 /// Joins the items as `a`, `a and b`, or `a, b and c`.
 #[doc(hidden)]
-pub fn listed(items: &[impl ToString]) -> String {
+pub fn join_with_and(items: &[impl ToString]) -> String {
     match &items.iter().map(ToString::to_string).collect::<Vec<_>>()[..] {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         all => all.concat(),

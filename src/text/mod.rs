@@ -13,11 +13,11 @@ mod fields;
 mod line;
 mod list;
 mod lock;
-mod names;
 mod nearest;
 mod quote;
 pub mod random;
 mod search;
+mod str_enum;
 #[cfg(test)]
 pub mod symmetry_tests;
 mod time;
@@ -30,15 +30,15 @@ pub use fields::Fields;
 pub(crate) use line::lines;
 pub use line::{Field, Form};
 #[doc(hidden)]
-pub use list::listed;
+pub use list::join_with_and;
 pub use lock::unpoisoned;
-pub(crate) use names::names;
 pub use nearest::nearest;
 pub use quote::{
     Strings, cut, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly, quote, quoted_len,
     shorten, unplain, unquote,
 };
 pub use search::find;
+pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, lasting};
 pub use token::{MAX_NUMBER, Tokens, hex, number, one_of, push_hex, push_number};
 pub use value::Word;

@@ -58,8 +58,8 @@ impl Random {
         // Random Integer Generation in an Interval", 2019).
         let mut product = u128::from(self.next_u64()) * u128::from(n);
         if (product as u64) < n {
-            let uneven = n.wrapping_neg() % n;
-            while (product as u64) < uneven {
+            let threshold = n.wrapping_neg() % n;
+            while (product as u64) < threshold {
                 product = u128::from(self.next_u64()) * u128::from(n);
             }
         }
@@ -83,21 +83,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_numbers_of_split_mix() {
+    fn split_mix_matches_test_vectors() {
         let mut state = 1_234_567;
         let numbers: [u64; 3] = std::array::from_fn(|_| split_mix(&mut state));
         assert_eq!(numbers, [6_457_827_717_110_365_317, 3_203_168_211_198_807_973, 9_817_491_932_198_370_423]);
     }
 
     #[test]
-    fn known_numbers_of_xoshiro() {
+    fn xoshiro_matches_test_vectors() {
         let mut random = Random { state: [1, 2, 3, 4] };
         let numbers: [u64; 5] = std::array::from_fn(|_| random.next_u64());
         assert_eq!(numbers, [11520, 0, 1_509_978_240, 1_215_971_899_390_074_240, 1_216_172_134_540_287_360]);
     }
 
     #[test]
-    fn numbers_are_below_and_even() {
+    fn below_is_bounded_and_uniform() {
         let mut random = Random::from_seed(7);
         let mut counts = [0; 6];
         for _ in 0..60_000 {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operating_system_gives_another_seed_each_time() {
+    fn os_seeds_differ() {
         assert_ne!(Random::from_os().next_u64(), Random::from_os().next_u64());
         assert_eq!(Random::from_seed(5).next_u64(), Random::from_seed(5).next_u64());
     }

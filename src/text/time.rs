@@ -35,8 +35,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_of_time_is_short() {
-        for (millis, said) in [
+    fn formats_durations() {
+        for (millis, expected) in [
             (420, "0.4 s"),
             (9_499, "9.5 s"),
             (45_996, "46 s"),
@@ -44,7 +44,7 @@ mod tests {
             (125_000, "2 min 5 s"),
             (12_000_000, "3 h 20 min"),
         ] {
-            assert_eq!(lasting(Duration::from_millis(millis)), said);
+            assert_eq!(lasting(Duration::from_millis(millis)), expected);
         }
     }
 }

@@ -55,8 +55,8 @@ const _: () = assert!(MAX_NUMBER == 9_007_199_254_740_991);
 
 /// Parses exactly `digits` lowercase hexadecimal digits. `digits` must be at most 16.
 pub fn hex(text: &str, digits: usize) -> Option<u64> {
-    let strict = text.len() == digits && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    if strict { u64::from_str_radix(text, 16).ok() } else { None }
+    let is_valid = text.len() == digits && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if is_valid { u64::from_str_radix(text, 16).ok() } else { None }
 }
 
 /// Appends a number as `digits` hexadecimal digits with leading zeros.
@@ -80,24 +80,24 @@ pub struct Tokens<'a> {
     about: &'a str,
     rest: &'a str,
     /// True until the first token is consumed. That token has no leading space.
-    fresh: bool,
+    at_start: bool,
     /// The part of the line whose fields may be in any order, if there is one.
-    fields: Option<&'a str>,
+    unordered_fields: Option<&'a str>,
 }
 
 impl<'a> Tokens<'a> {
     pub fn new(line: &'a str) -> Tokens<'a> {
-        Tokens { about: "", rest: line, fresh: true, fields: None }
+        Tokens { about: "", rest: line, at_start: true, unordered_fields: None }
     }
 
     /// Allows the remaining fields to be in any order, and mixed with unknown fields.
     pub fn fields_by_name(&mut self) {
-        self.fields = Some(self.rest);
+        self.unordered_fields = Some(self.rest);
     }
 
     /// Returns a cursor over the unordered fields, or `None` unless [`Tokens::fields_by_name`] was called.
     pub fn named_fields(&self) -> Option<Tokens<'a>> {
-        self.fields.map(|rest| Tokens { rest, ..self.clone() })
+        self.unordered_fields.map(|rest| Tokens { rest, ..self.clone() })
     }
 
     /// Sets the context for error messages, such as `append-entries`.
@@ -106,9 +106,9 @@ impl<'a> Tokens<'a> {
     }
 
     /// Creates an error, prefixed with the context.
-    pub fn error(&self, what: impl Display) -> TextError {
+    pub fn error(&self, message: impl Display) -> TextError {
         let about = self.about;
-        TextError(if about.is_empty() { what.to_string() } else { format!("{about}: {what}") })
+        TextError(if about.is_empty() { message.to_string() } else { format!("{about}: {message}") })
     }
 
     /// Creates an "expected …, found …" error for the token called `name`.
@@ -134,7 +134,7 @@ impl<'a> Tokens<'a> {
 
     /// Returns the rest of the line after the separating space, or `None` if that space is missing.
     fn next_token(&self) -> Option<&'a str> {
-        if self.fresh { Some(self.rest) } else { self.rest.strip_prefix(' ') }
+        if self.at_start { Some(self.rest) } else { self.rest.strip_prefix(' ') }
     }
 
     /// Returns the next word without consuming it, or an empty string at the end of the line.
@@ -144,8 +144,8 @@ impl<'a> Tokens<'a> {
     }
 
     /// Returns whether the next token starts with `prefix`. Does not scan the whole token, which may be a long string.
-    pub fn begins(&self, start: &str) -> bool {
-        self.next_token().is_some_and(|rest| rest.starts_with(start))
+    pub fn begins(&self, prefix: &str) -> bool {
+        self.next_token().is_some_and(|rest| rest.starts_with(prefix))
     }
 
     /// Consumes a non-empty word, up to the next space or the end of the line. `name` describes it in errors.
@@ -155,7 +155,7 @@ impl<'a> Tokens<'a> {
         if len == 0 {
             return Err(self.wanted(name, self.rest));
         }
-        self.fresh = false;
+        self.at_start = false;
         self.rest = &rest[len..];
         Ok(&rest[..len])
     }
@@ -175,10 +175,11 @@ impl<'a> Tokens<'a> {
 
     /// Returns a cursor positioned after `words`, if the line starts with them. The word `first` is already consumed.
     pub fn after_words(&self, first: &str, words: &str) -> Option<Tokens<'a>> {
-        let more = words.strip_prefix(first)?;
+        let remaining = words.strip_prefix(first)?;
         let mut line = self.clone();
-        let fits = more.is_empty() || (more.starts_with(' ') && more[1..].split(' ').all(|word| line.take(word)));
-        fits.then_some(line)
+        let is_match = remaining.is_empty()
+            || (remaining.starts_with(' ') && remaining[1..].split(' ').all(|word| line.take(word)));
+        is_match.then_some(line)
     }
 
     /// Consumes the next word if it equals `word`, and returns whether it did.
@@ -192,7 +193,7 @@ impl<'a> Tokens<'a> {
             return Err(self.error(format_args!("expected {name}, found {}", shorten(self.peek_or_rest()))));
         };
         let rest = self.next_token().unwrap_or("");
-        self.fresh = false;
+        self.at_start = false;
         self.rest = &rest[name.len() + value.len()..];
         T::read(value).ok_or_else(|| self.expected(name, T::LIKE, value))
     }
@@ -224,7 +225,7 @@ impl<'a> Tokens<'a> {
             _ => return Err(self.expected(name, "a quoted string", self.peek_or_rest())),
         };
         let (text, rest) = split_quoted(rest).map_err(|error| self.error(format_args!("{name}: {error}")))?;
-        self.fresh = false;
+        self.at_start = false;
         self.rest = rest;
         Ok(text)
     }
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_place_what_was_expected_and_what_was_found() {
+    fn errors_state_location_expected_and_found() {
         let mut tokens = Tokens::new("append-entries term=x");
         tokens.about("append-entries");
         assert!(tokens.literal("append-entries").is_ok());

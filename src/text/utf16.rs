@@ -38,45 +38,45 @@ pub struct Utf8<R> {
     text: VecDeque<u8>,
 }
 
-const WRONG: u8 = 0xff;
+const INVALID_BYTE: u8 = 0xff;
 
 impl<R: BufRead> Utf8<R> {
     pub fn new(input: R, order: ByteOrder) -> Utf8<R> {
         Utf8 { input, order, bytes: Vec::new(), text: VecDeque::new() }
     }
 
-    fn decode(&mut self, end: bool) {
+    fn decode(&mut self, at_eof: bool) {
         let unit = |pair: &[u8]| match self.order {
             ByteOrder::Little => u16::from_le_bytes([pair[0], pair[1]]),
             ByteOrder::Big => u16::from_be_bytes([pair[0], pair[1]]),
         };
         let mut units: Vec<u16> = self.bytes.chunks_exact(2).map(unit).collect();
         // Keep a trailing high surrogate until its low surrogate arrives.
-        units.pop_if(|last| !end && (0xd800..0xdc00).contains(last));
+        units.pop_if(|last| !at_eof && (0xd800..0xdc00).contains(last));
         self.bytes.drain(..2 * units.len());
         for char in char::decode_utf16(units) {
             match char {
                 Ok(char) => self.text.extend(char.encode_utf8(&mut [0; 4]).bytes()),
-                Err(_) => self.text.push_back(WRONG),
+                Err(_) => self.text.push_back(INVALID_BYTE),
             }
         }
-        if end && !self.bytes.is_empty() {
+        if at_eof && !self.bytes.is_empty() {
             self.bytes.clear();
-            self.text.push_back(WRONG);
+            self.text.push_back(INVALID_BYTE);
         }
     }
 }
 
 impl<R: BufRead> Read for Utf8<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let mut end = false;
-        while self.text.is_empty() && !end {
+        let mut at_eof = false;
+        while self.text.is_empty() && !at_eof {
             let bytes = self.input.fill_buf()?;
             let count = bytes.len();
             self.bytes.extend_from_slice(bytes);
             self.input.consume(count);
-            end = count == 0;
-            self.decode(end);
+            at_eof = count == 0;
+            self.decode(at_eof);
         }
         self.text.read(out)
     }
@@ -88,7 +88,7 @@ mod tests {
     use std::io::BufReader;
 
     #[test]
-    fn the_text_is_the_same_however_its_bytes_come() {
+    fn decodes_with_any_buffer_size() {
         let text = "\u{feff}SET 5\r\n Ċ 🦀 ende\n";
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -105,11 +105,11 @@ mod tests {
     }
 
     #[test]
-    fn half_a_character_is_no_utf_8() {
-        for torn in [&[b'a', 0, 0x3e, 0xd8][..], &[b'a', 0, b'b'], &[b'a', 0, 0x3e, 0xd8, b'b', 0]] {
+    fn incomplete_character_becomes_invalid_utf8() {
+        for truncated in [&[b'a', 0, 0x3e, 0xd8][..], &[b'a', 0, b'b'], &[b'a', 0, 0x3e, 0xd8, b'b', 0]] {
             let mut read = Vec::new();
-            assert!(Utf8::new(torn, ByteOrder::Little).read_to_end(&mut read).is_ok());
-            assert_eq!(&read[..2], [b'a', WRONG]);
+            assert!(Utf8::new(truncated, ByteOrder::Little).read_to_end(&mut read).is_ok());
+            assert_eq!(&read[..2], [b'a', INVALID_BYTE]);
         }
     }
 }

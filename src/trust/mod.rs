@@ -34,12 +34,12 @@ pub type DiskEntries = BTreeMap<Index, Entry>;
 #[derive(Clone, Debug)]
 pub struct Trust {
     /// This node's initial hello, without the cluster id and readmission that it learns from the log.
-    own: Hello,
+    local: Hello,
     rules: &'static dyn TrustRules,
     /// The cluster id and the trusted disks, according to the committed entries. Also stored on disk.
     identity: Identity,
     /// The hellos of the connected peers that this node does not trust.
-    strangers: BTreeMap<NodeId, Hello>,
+    untrusted: BTreeMap<NodeId, Hello>,
     /// The connected peers that do not trust this node.
     refused_by: BTreeSet<NodeId>,
     /// The latest hello of each trusted peer. Replies are sent only to the process that sent this hello.
@@ -72,15 +72,15 @@ pub enum Readmission {
 }
 
 impl Trust {
-    pub fn new(own: Hello, identity: Identity, rules: &'static dyn TrustRules) -> Trust {
-        let strangers = BTreeMap::new();
-        Trust { own, rules, identity, strangers, refused_by: BTreeSet::new(), last_hello: BTreeMap::new() }
+    pub fn new(local: Hello, identity: Identity, rules: &'static dyn TrustRules) -> Trust {
+        let untrusted = BTreeMap::new();
+        Trust { local, rules, identity, untrusted, refused_by: BTreeSet::new(), last_hello: BTreeMap::new() }
     }
 
     /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
-        let known = self.identity.disks.get(&self.own.node).filter(|known| known.id == self.own.disk.id);
-        Hello { cluster: self.identity.cluster, disk: *known.unwrap_or(&self.own.disk), ..self.own }
+        let known = self.identity.disks.get(&self.local.node).filter(|known| known.id == self.local.disk.id);
+        Hello { cluster: self.identity.cluster, disk: *known.unwrap_or(&self.local.disk), ..self.local }
     }
 
     pub fn identity(&self) -> &Identity {
@@ -89,44 +89,45 @@ impl Trust {
 
     /// Returns the disk in the peer's latest trusted hello, if any. Replies are addressed to the process with this
     /// disk.
-    pub fn answers_are_for(&self, peer: NodeId) -> Option<DiskId> {
+    pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).map(|hello| hello.disk.id)
     }
 
     /// Returns the peer's disk, or `None` if the peer is not trusted. An untrusted disk is logged in an ERROR line
     /// instead.
-    pub fn met(&self, peer: NodeId) -> Option<DiskId> {
-        self.last_hello.get(&peer).filter(|_| !self.strangers.contains_key(&peer)).map(|hello| hello.disk.id)
+    pub fn trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
+        self.last_hello.get(&peer).filter(|_| !self.untrusted.contains_key(&peer)).map(|hello| hello.disk.id)
     }
 
     /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
     /// has arrived, or if the message is still incomplete.
-    pub fn hear(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
+    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
         let node = from.node;
-        let Some(why) = self.distrust(from, message.map_or(0, Message::shown_term), log) else {
-            self.strangers.remove(&node);
-            let before = self.last_hello.get(&node).copied();
+        let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::shown_term), log) else {
+            self.untrusted.remove(&node);
+            let previous = self.last_hello.get(&node).copied();
             // A peer has two connections, so its hello from before a readmission may arrive after the new one.
-            let newer = before.filter(|before| before.disk.id == from.disk.id && before.disk.since > from.disk.since);
+            let newer =
+                previous.filter(|previous| previous.disk.id == from.disk.id && previous.disk.since > from.disk.since);
             self.last_hello.insert(node, newer.unwrap_or(*from));
-            if before.is_none_or(|before| before.disk.id == from.disk.id) {
+            if previous.is_none_or(|previous| previous.disk.id == from.disk.id) {
                 return Standing::Trusted;
             }
             self.refused_by.remove(&node);
             return Standing::Replaced;
         };
-        self.strangers.insert(node, *from);
-        if why == Distrust::BeingReadmitted {
+        self.untrusted.insert(node, *from);
+        if reason == Distrust::BeingReadmitted {
             return Standing::Untrusted { complaint: None, refuse: None };
         }
-        let refuses = !matches!(message, Some(Message { body: Body::Refused { .. }, .. }));
-        let refuse = self.named(node, log).filter(|_| refuses);
-        Standing::Untrusted { complaint: Some(self.complaint(from, why, log)), refuse }
+        let should_refuse = !matches!(message, Some(Message { body: Body::Refused { .. }, .. }));
+        let refuse = self.registered_disk(node, log).filter(|_| should_refuse);
+        Standing::Untrusted { complaint: Some(self.untrusted_error(from, reason, log)), refuse }
     }
 
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection from the peer closes.
-    pub fn forget(&mut self, peer: NodeId) {
-        self.strangers.remove(&peer);
+    pub fn on_disconnect(&mut self, peer: NodeId) {
+        self.untrusted.remove(&peer);
         self.refused_by.remove(&peer);
     }
 
@@ -135,9 +136,9 @@ impl Trust {
     ///
     /// Only a node that has no cluster id yet waits. If it did not, two nodes that have lost their disks could form a
     /// new cluster next to the old one.
-    pub fn refused(&mut self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
-        let Hello { node, disk: Disk { id: own, .. }, .. } = self.own;
-        if disk == own || self.distrust_itself(log).is_some() {
+    pub fn on_refusal(&mut self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
+        let Hello { node, disk: Disk { id: local, .. }, .. } = self.local;
+        if disk == local || self.self_distrust_reason(log).is_some() {
             return None;
         }
         self.refused_by.insert(by);
@@ -146,7 +147,7 @@ impl Trust {
             return Some((text, false));
         }
         let text = format!(
-            "{by} expects this node to have disk {disk}, but it has disk {own}, so it neither votes nor starts \
+            "{by} expects this node to have disk {disk}, but it has disk {local}, so it neither votes nor starts \
              elections; help: restore its old data directory or, if a majority still has its disks, run `client \
              readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
         );
@@ -156,22 +157,22 @@ impl Trust {
     /// Checks whether this node may vote in `term`, for itself or for another node. After losing its disk, a node does
     /// not know which votes it has already cast.
     pub fn may_vote_in(&self, term: Term, log: &DiskEntries) -> Result<(), Reason> {
-        if self.distrust_itself(log).is_some() {
+        if self.self_distrust_reason(log).is_some() {
             return Err(Reason::OtherDisk);
         }
-        let believes = self.rules.believes_refusal(self.identity.cluster.is_some());
-        if let Some(peer) = self.refused_by.first().filter(|_| believes) {
+        let honors_refusals = self.rules.believes_refusal(self.identity.cluster.is_some());
+        if let Some(peer) = self.refused_by.first().filter(|_| honors_refusals) {
             return Err(Reason::NewDisk { peer: *peer });
         }
-        let since = self.identity.since(self.own.node).term;
+        let since = self.identity.since(self.local.node).term;
         if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
     }
 
     /// Returns whether this node's own log or its leader rejects its disk. If there is no leader, any peer's refusal
     /// counts.
     pub(crate) fn is_rejected(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
-        let counts = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
-        self.distrust_itself(log).is_some() || self.refused_by.iter().any(counts)
+        let is_relevant = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
+        self.self_distrust_reason(log).is_some() || self.refused_by.iter().any(is_relevant)
     }
 
     /// Returns whether a vote from this peer counts in `term`. This is a redundant safety check: a node that knows of a
@@ -189,43 +190,49 @@ impl Trust {
 
     /// Returns a command that registers all known but unregistered disks, or `None` if there are none. The first such
     /// command also sets the cluster id.
-    pub fn names(&self, log: &DiskEntries) -> Option<Command> {
+    pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
         // Skip processes of other clusters. The cluster id may come from an uncommitted entry. That is safe, because a
         // leader's log contains all committed entries.
         let cluster = self.cluster(log);
-        let ours = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
-        let all = self.last_hello.values().chain([&self.own]).filter(ours).map(|hello| (hello.node, hello.disk.id));
-        let mut disks: BTreeMap<_, _> = all.filter(|(node, _)| self.named(*node, log).is_none()).collect();
+        let is_same_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
+        let known_disks = self
+            .last_hello
+            .values()
+            .chain([&self.local])
+            .filter(is_same_cluster)
+            .map(|hello| (hello.node, hello.disk.id));
+        let mut disks: BTreeMap<_, _> =
+            known_disks.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
         let is_first = cluster.is_none();
         if is_first {
-            let met = self.identity.disks.iter().filter(|(_, disk)| disk.since == EntryId::ZERO);
-            disks.extend(met.map(|(node, disk)| (*node, disk.id)));
+            let seen_disks = self.identity.disks.iter().filter(|(_, disk)| disk.since == EntryId::ZERO);
+            disks.extend(seen_disks.map(|(node, disk)| (*node, disk.id)));
         }
-        let cluster = is_first.then_some(ClusterId(self.own.disk.id.0));
+        let cluster = is_first.then_some(ClusterId(self.local.disk.id.0));
         (is_first || !disks.is_empty()).then(|| Command::Names(Names { cluster, disks }.into()))
     }
 
     /// Decides a client's request to readmit `node` with its new disk. `is_leader` refers to this node.
-    pub fn readmission(&self, node: NodeId, leads: bool, log: &DiskEntries) -> Readmission {
-        let stranger = self.strangers.get(&node);
-        let why = stranger.and_then(|hello| self.distrust(hello, 0, log));
-        match (self.lost_majority(log), stranger.zip(why)) {
-            (Some(why), _) => Readmission::Cannot(format!("cannot readmit {node}: {why}")),
-            _ if !leads => Readmission::AskLeader,
-            _ if let Some(other) = self.being_readmitted(log) => Readmission::Cannot(format!(
+    pub fn readmission(&self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission {
+        let peer_hello = self.untrusted.get(&node);
+        let reason = peer_hello.and_then(|hello| self.distrust_reason(hello, 0, log));
+        match (self.lost_majority_error(log), peer_hello.zip(reason)) {
+            (Some(reason), _) => Readmission::Cannot(format!("cannot readmit {node}: {reason}")),
+            _ if !is_leader => Readmission::AskLeader,
+            _ if let Some(other) = self.pending_readmit_node(log) => Readmission::Cannot(format!(
                 "{other} is already being readmitted; wait until a majority of the other nodes has committed that"
             )),
             (_, None) => Readmission::NotRefused,
             (_, Some((_, Distrust::OtherCluster))) => Readmission::Cannot(format!(
                 "{node} has the data directory of another cluster; start it with its own directory or an empty one"
             )),
-            (_, Some((stranger, _))) => Readmission::With(stranger.disk.id),
+            (_, Some((peer_hello, _))) => Readmission::With(peer_hello.disk.id),
         }
     }
 
     /// Returns the identity that results from committing the entries `first..=last`, or `None` if none of them concerns
     /// disks.
-    pub fn committed(&self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity> {
+    pub fn identity_after_commit(&self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity> {
         let mut entries = log.range(first..=last).map(|(_, entry)| entry).peekable();
         entries.peek()?;
         let mut identity = self.identity.clone();
@@ -235,37 +242,38 @@ impl Trust {
 
     /// Replaces the identity with a newly committed one. Returns the nodes that it readmits, or `None` if it is
     /// unchanged.
-    pub fn adopt(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
-        let before = std::mem::replace(&mut self.identity, identity);
-        if before == self.identity {
+    pub fn update_identity(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
+        let previous = std::mem::replace(&mut self.identity, identity);
+        if previous == self.identity {
             return None;
         }
-        if before.since(self.own.node) < self.identity.since(self.own.node) {
+        if previous.since(self.local.node) < self.identity.since(self.local.node) {
             self.refused_by.clear();
         }
-        let strangers = std::mem::take(&mut self.strangers);
-        self.strangers = strangers.into_iter().filter(|(_, hello)| self.distrust(hello, 0, log).is_some()).collect();
-        let now = self.identity.disks.iter().map(|(node, disk)| (*node, *disk));
-        Some(now.filter(|(node, disk)| disk.since > before.since(*node)).collect())
+        let untrusted = std::mem::take(&mut self.untrusted);
+        self.untrusted =
+            untrusted.into_iter().filter(|(_, hello)| self.distrust_reason(hello, 0, log).is_some()).collect();
+        let disks = self.identity.disks.iter().map(|(node, disk)| (*node, *disk));
+        Some(disks.filter(|(node, disk)| disk.since > previous.since(*node)).collect())
     }
 
     /// Returns the nodes that this node does not trust, each with the reason.
     pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
-        let why = |node: NodeId| match self.strangers.get(&node) {
-            _ if node == self.own.node => self.distrust_itself(log).or(self.unnamed(node)),
-            Some(hello) => self.distrust(hello, 0, log),
-            None => self.unnamed(node).or(self.unaware(node, log)),
+        let reason = |node: NodeId| match self.untrusted.get(&node) {
+            _ if node == self.local.node => self.self_distrust_reason(log).or(self.check_registered(node)),
+            Some(hello) => self.distrust_reason(hello, 0, log),
+            None => self.check_registered(node).or(self.awaiting_readmit(node, log)),
         };
-        let all = (1..=self.own.size).map(NodeId);
-        all.filter_map(|node| Some((node, why(node)?))).collect()
+        let nodes = (1..=self.local.size).map(NodeId);
+        nodes.filter_map(|node| Some((node, reason(node)?))).collect()
     }
 
-    fn complaint(&self, from: &Hello, why: Distrust, log: &DiskEntries) -> String {
+    fn untrusted_error(&self, from: &Hello, reason: Distrust, log: &DiskEntries) -> String {
         let (node, disk) = (from.node, from.disk.id);
         let unknown = format!("{node} connected with unknown disk {disk}");
-        match (why, self.lost_majority(log)) {
+        match (reason, self.lost_majority_error(log)) {
             (Distrust::OtherCluster, _) => from.other_cluster(&self.hello()).unwrap_or_default(),
-            (_, Some(lost)) => format!("{unknown}: ignored; {lost}"),
+            (_, Some(majority_error)) => format!("{unknown}: ignored; {majority_error}"),
             _ => format!(
                 "{unknown} and is ignored, because it has lost its votes and entries; help: restore its old data \
                  directory, or run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
@@ -274,95 +282,97 @@ impl Trust {
     }
 
     /// Returns an error message if so many nodes have lost their disks that no Readmit can be committed.
-    fn lost_majority(&self, log: &DiskEntries) -> Option<String> {
-        let size = self.own.size as usize;
-        (size - self.strangers.len() < majority(size)).then(|| {
+    fn lost_majority_error(&self, log: &DiskEntries) -> Option<String> {
+        let size = self.local.size as usize;
+        (size - self.untrusted.len() < majority(size)).then(|| {
             // The old disk of a node that is being readmitted is not trusted any more.
-            let readmitted = self.being_readmitted(log);
-            let old = self.strangers.keys().filter(|node| Some(**node) != readmitted);
-            let old: Vec<String> = old.map(NodeId::to_string).collect();
+            let readmitted = self.pending_readmit_node(log);
+            let restorable = self.untrusted.keys().filter(|node| Some(**node) != readmitted);
+            let restorable: Vec<String> = restorable.map(NodeId::to_string).collect();
             format!(
                 "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with \
                  empty ones",
-                old.join(" or ")
+                restorable.join(" or ")
             )
         })
     }
 
     /// Returns the cluster id, even if its entry is not yet committed.
     fn cluster(&self, log: &DiskEntries) -> Option<ClusterId> {
-        let in_log = |entry: &Entry| match &entry.command {
-            Command::Names(names) => names.cluster,
+        let from_entry = |entry: &Entry| match &entry.command {
+            Command::Names(registration) => registration.cluster,
             _ => None,
         };
-        self.identity.cluster.or_else(|| log.values().find_map(in_log))
+        self.identity.cluster.or_else(|| log.values().find_map(from_entry))
     }
 
     /// Returns the node's registered disk, even if the registration is not yet committed.
-    fn named(&self, node: NodeId, log: &DiskEntries) -> Option<DiskId> {
-        let in_log = |entry: &Entry| match &entry.command {
-            Command::Names(names) => names.disks.get(&node).copied(),
+    fn registered_disk(&self, node: NodeId, log: &DiskEntries) -> Option<DiskId> {
+        let from_entry = |entry: &Entry| match &entry.command {
+            Command::Names(registration) => registration.disks.get(&node).copied(),
             _ => None,
         };
         let known = self.identity.disks.get(&node).map(|disk| disk.id);
-        known.or_else(|| log.values().find_map(in_log))
+        known.or_else(|| log.values().find_map(from_entry))
     }
 
     /// Returns the node's latest Readmit entry that is not known to be committed.
-    fn readmitting(&self, node: NodeId, log: &DiskEntries) -> Option<EntryId> {
-        log.values().rev().find(|entry| self.readmits(entry) == Some(node)).map(|entry| entry.id)
+    fn pending_readmit_id(&self, node: NodeId, log: &DiskEntries) -> Option<EntryId> {
+        log.values().rev().find(|entry| self.readmit_target(entry) == Some(node)).map(|entry| entry.id)
     }
 
     /// Returns the node that has an uncommitted Readmit entry. As with membership changes (thesis §4.1), there is at
     /// most one: with two untrusted nodes, too few might remain to commit either entry.
-    fn being_readmitted(&self, log: &DiskEntries) -> Option<NodeId> {
-        log.values().find_map(|entry| self.readmits(entry))
+    fn pending_readmit_node(&self, log: &DiskEntries) -> Option<NodeId> {
+        log.values().find_map(|entry| self.readmit_target(entry))
     }
 
     /// Returns the node that `entry` readmits, if it is a Readmit that is not known to be committed.
-    fn readmits(&self, entry: &Entry) -> Option<NodeId> {
+    fn readmit_target(&self, entry: &Entry) -> Option<NodeId> {
         match entry.command {
             Command::Readmit { node, .. } if entry.id > self.identity.since(node) => Some(node),
             _ => None,
         }
     }
 
-    fn distrust_itself(&self, log: &DiskEntries) -> Option<Distrust> {
-        self.distrust(&self.hello(), 0, log)
+    fn self_distrust_reason(&self, log: &DiskEntries) -> Option<Distrust> {
+        self.distrust_reason(&self.hello(), 0, log)
     }
 
     /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the latest term of which the
     /// sender's log is known to have an entry, or 0.
-    fn distrust(&self, hello: &Hello, shown: Term, log: &DiskEntries) -> Option<Distrust> {
+    fn distrust_reason(&self, hello: &Hello, log_term: Term, log: &DiskEntries) -> Option<Distrust> {
         if hello.cluster.is_some_and(|theirs| self.identity.cluster.is_some_and(|ours| ours != theirs)) {
             return Some(Distrust::OtherCluster);
         }
         // The sender may learn before this node that its Readmit is committed. A sender without a cluster id has no
         // committed entries, so its claim is ignored.
-        let claims = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
+        let claimed_readmit = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
         // If the sender has an entry of a later term than the Readmit, its log lacks the Readmit (otherwise it would
         // distrust itself), which means that the Readmit was never committed. This node must accept the sender's
         // messages, or it would keep the stale Readmit forever.
-        let overtaken = |by: EntryId| claims >= by || shown > by.term;
-        if self.readmitting(hello.node, log).is_some_and(|by| !overtaken(by)) {
+        let is_resolved = |readmit: EntryId| claimed_readmit >= readmit || log_term > readmit.term;
+        if self.pending_readmit_id(hello.node, log).is_some_and(|readmit| !is_resolved(readmit)) {
             return Some(Distrust::BeingReadmitted);
         }
-        match self.named(hello.node, log) {
-            _ if claims > self.identity.since(hello.node) => None,
-            Some(named) if !self.rules.is_right_disk(named, hello.disk.id) => Some(Distrust::OtherDisk),
+        match self.registered_disk(hello.node, log) {
+            _ if claimed_readmit > self.identity.since(hello.node) => None,
+            Some(registered_disk) if !self.rules.is_right_disk(registered_disk, hello.disk.id) => {
+                Some(Distrust::OtherDisk)
+            }
             _ => None,
         }
     }
 
     /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. Until
     /// then, the node does not vote.
-    fn unaware(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
+    fn awaiting_readmit(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
         let since = self.identity.since(node);
-        let unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
-        (self.readmitting(node, log).is_some() || unaware).then_some(Distrust::BeingReadmitted)
+        let awaiting_readmit = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
+        (self.pending_readmit_id(node, log).is_some() || awaiting_readmit).then_some(Distrust::BeingReadmitted)
     }
 
-    fn unnamed(&self, node: NodeId) -> Option<Distrust> {
+    fn check_registered(&self, node: NodeId) -> Option<Distrust> {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
     }
 }
@@ -377,13 +387,13 @@ mod tests {
         let (cluster, log) = (Some(ClusterId(1)), DiskEntries::new());
         let hello =
             |node, since| Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } };
-        let (own, unaware, aware) = (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
-        let disks = [own, aware].map(|hello| (hello.node, hello.disk)).into();
-        let mut trust = Trust::new(own, Identity { cluster, disks }, &Paper);
-        trust.hear(&unaware, None, &log);
+        let (local, unaware, aware) = (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
+        let disks = [local, aware].map(|hello| (hello.node, hello.disk)).into();
+        let mut trust = Trust::new(local, Identity { cluster, disks }, &Paper);
+        trust.check_sender(&unaware, None, &log);
         assert_eq!(trust.untrusted(&log), [(NodeId(2), Distrust::BeingReadmitted)]);
         for hello in [aware, unaware] {
-            trust.hear(&hello, None, &log);
+            trust.check_sender(&hello, None, &log);
             assert_eq!(trust.untrusted(&log), []);
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::ids::{ClusterId, DiskId, EntryId, NodeId, Session};
-use crate::text::{names, push_quoted, push_quoted_plainly, quote, quoted_len};
+use crate::text::{push_quoted, push_quoted_plainly, quote, quoted_len, str_enum};
 
 /// The maximum length of an entry's string, in bytes of UTF-8: 64 KiB.
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
@@ -55,7 +55,7 @@ pub struct KeyWrite {
     pub plain: bool,
 }
 
-names! {
+str_enum! {
     /// The kind of a write, with its name on the wire, on disk and in events.
     WriteKind:
     /// Replaces the list.
@@ -76,10 +76,10 @@ pub struct Names {
 impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
-        self.push_each(out, if self.plain { push_quoted_plainly } else { push_quoted });
+        self.push_strings_with(out, if self.plain { push_quoted_plainly } else { push_quoted });
     }
 
-    fn push_each(&self, out: &mut String, push: fn(&mut String, &str)) {
+    fn push_strings_with(&self, out: &mut String, push: fn(&mut String, &str)) {
         push(out, &self.key);
         for value in &self.values {
             out.push(' ');
@@ -131,7 +131,7 @@ impl Command {
             Command::Append { text, .. } => quote(text),
             Command::Write { write, .. } => {
                 let mut words = format!("{} ", write.kind);
-                write.push_each(&mut words, push_quoted);
+                write.push_strings_with(&mut words, push_quoted);
                 words
             }
             Command::Readmit { node, disk } => format!("readmit {node} disk={disk}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::command::{Command, Entry};
 use super::ids::{ClusterId, DiskId, EntryId, NodeId};
-use crate::text::names;
+use crate::text::str_enum;
 
 /// A node's trusted disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Identity {
     pub fn apply(&mut self, entry: &Entry) {
         match &entry.command {
             Command::Names(names) => {
-                self.learn(names.cluster);
+                self.set_cluster_if_unknown(names.cluster);
                 for (node, id) in &names.disks {
                     self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
                 }
@@ -46,7 +46,7 @@ impl Identity {
     /// Merges this identity with one derived from another prefix of the same log. The longer prefix wins.
     pub fn merged(&self, other: &Identity) -> Identity {
         let mut merged = self.clone();
-        merged.learn(other.cluster);
+        merged.set_cluster_if_unknown(other.cluster);
         for (node, disk) in &other.disks {
             if merged.disks.get(node).is_none_or(|known| known.since < disk.since) {
                 merged.disks.insert(*node, *disk);
@@ -57,7 +57,7 @@ impl Identity {
 
     /// Sets the cluster id if it is still unknown. The entry with the cluster id also registers the disks, so this
     /// discards the disks known only from hellos.
-    fn learn(&mut self, cluster: Option<ClusterId>) {
+    fn set_cluster_if_unknown(&mut self, cluster: Option<ClusterId>) {
         if self.cluster.is_none() && cluster.is_some() {
             self.cluster = cluster;
             self.disks.retain(|_, disk| disk.since > EntryId::ZERO);
@@ -70,7 +70,7 @@ impl Identity {
     }
 }
 
-names! {
+str_enum! {
     /// The reason why a node is not trusted, with its name in `status`.
     Distrust:
     /// No committed entry has registered the node's disk yet. Its messages are accepted, but `status` lists the node
@@ -100,13 +100,13 @@ pub struct Hello {
 
 impl Hello {
     /// Returns an error message if the sender belongs to a different cluster than `local`.
-    pub fn other_cluster(&self, own: &Hello) -> Option<String> {
-        let (theirs, ours) = (self.cluster?, own.cluster?);
+    pub fn other_cluster(&self, local: &Hello) -> Option<String> {
+        let (theirs, ours) = (self.cluster?, local.cluster?);
         (theirs != ours).then(|| {
             format!(
                 "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its \
                  own data directory",
-                self.node, own.node
+                self.node, local.node
             )
         })
     }

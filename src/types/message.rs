@@ -50,12 +50,12 @@ impl Message {
 
     /// Returns the approximate size of the message in memory, in bytes.
     pub fn weight(&self) -> usize {
-        let held = match &self.body {
+        let payload_bytes = match &self.body {
             Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.weight()).sum(),
             Body::InstallSnapshot { data, .. } => data.len(),
             _ => 0,
         };
-        size_of::<Message>() + held
+        size_of::<Message>() + payload_bytes
     }
 }
 

@@ -126,13 +126,13 @@ mod tests {
     use crate::types::Command;
 
     #[test]
-    fn what_cannot_follow_is_an_error() {
+    fn inconsistent_records_are_rejected() {
         let entry = |index, term| Record::Entry(Entry { id: EntryId::new(index, term), command: Command::Noop });
         let base = |index, term| Record::Base { id: EntryId::new(index, term), sum: 7 };
         let vote = |term, node| Record::Vote { term, voted_for: Some(NodeId(node)) };
-        let mut read = Persistent { current_term: 2, ..Persistent::default() };
-        assert_eq!(read.apply(base(5, 2)), Ok(()));
-        for wrong in [
+        let mut state = Persistent { current_term: 2, ..Persistent::default() };
+        assert_eq!(state.apply(base(5, 2)), Ok(()));
+        for invalid in [
             // A snapshot never moves backward, and its entries are committed, so they cannot change.
             base(4, 2),
             base(5, 1),
@@ -144,12 +144,12 @@ mod tests {
             Record::Truncate { from: 6 },
             vote(1, 1),
         ] {
-            let mut persistent = read.clone();
-            assert!(persistent.apply(wrong.clone()).is_err(), "{wrong:?}");
-            assert_eq!(persistent, read);
+            let mut persistent = state.clone();
+            assert!(persistent.apply(invalid.clone()).is_err(), "{invalid:?}");
+            assert_eq!(persistent, state);
         }
-        assert_eq!(read.apply(vote(2, 1)), Ok(()));
-        assert!(read.apply(vote(2, 3)).is_err());
-        assert_eq!(read.apply(base(5, 2)), Ok(()), "the same snapshot may be named again");
+        assert_eq!(state.apply(vote(2, 1)), Ok(()));
+        assert!(state.apply(vote(2, 3)).is_err());
+        assert_eq!(state.apply(base(5, 2)), Ok(()), "the same snapshot may be named again");
     }
 }

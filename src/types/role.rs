@@ -1,8 +1,8 @@
 //! The roles of a node.
 
-use crate::text::names;
+use crate::text::str_enum;
 
-names! {
+str_enum! {
     /// A node's current role (§5.1; thesis §9.6 for the pre-candidate), with its name in messages and in `status`.
     Role:
     Follower "follower",

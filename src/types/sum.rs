@@ -25,11 +25,11 @@ pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
         Content::Text(text) => (1, text),
         Content::Words(words) => (2, words),
     };
-    let mut head = [0; 17];
-    head[..8].copy_from_slice(&id.index.to_le_bytes());
-    head[8..16].copy_from_slice(&id.term.to_le_bytes());
-    head[16] = kind;
-    crc32(crc32(sum, &head), text.as_bytes())
+    let mut header = [0; 17];
+    header[..8].copy_from_slice(&id.index.to_le_bytes());
+    header[8..16].copy_from_slice(&id.term.to_le_bytes());
+    header[16] = kind;
+    crc32(crc32(sum, &header), text.as_bytes())
 }
 
 /// Calls [`chain`] with the id and content of `entry`.

@@ -306,7 +306,7 @@ pub enum Answer {
 const HELP: &str =
     "one request per line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
-const NOT_READY: &str = "not ready: ";
+const NOT_READY_PREFIX: &str = "not ready: ";
 pub(crate) const UNFINISHED_LINE: &str = "waiting for the end of the line";
 
 impl Answer {
@@ -316,14 +316,18 @@ impl Answer {
 
     /// Returns the error for a local read on a node whose copy may be incomplete. It uses the code `no-leader`, because
     /// released clients retry on that code.
-    pub(crate) fn not_ready(why: &str) -> Answer {
-        Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY}{why}"))
+    pub(crate) fn not_ready(reason: &str) -> Answer {
+        Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY_PREFIX}{reason}"))
     }
 
     /// Returns the reason if this is the error of a node that is not ready for a local read.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
-        if let Answer::Error { code: ErrorCode::NoLeader, text } = self { text.strip_prefix(NOT_READY) } else { None }
+        if let Answer::Error { code: ErrorCode::NoLeader, text } = self {
+            text.strip_prefix(NOT_READY_PREFIX)
+        } else {
+            None
+        }
     }
 
     /// Returns true if the node stopped reading the request because of a timeout or a memory limit. A retry may
@@ -380,11 +384,11 @@ lines! { Answer:
     "ok watching" Watching { node, past } = ["" node PAST past];
     "ok fault" Faulted {} = [];
     "ok" Appended(id) = [ID id];
-    "unknown" Unknown { id, why } = [ID id WORDS why];
+    "unknown" Unknown { id, why } = [ID id FREE_TEXT why];
     "redirect" Redirect { leader, address } = ["" leader ADDRESS address];
-    "error" Error { code, text } = [CODE code WORDS text];
+    "error" Error { code, text } = [CODE code FREE_TEXT text];
     "session" Session(client) = ["" client];
-    "" Entry { id, text } = [FIRST_ID id STRING text];
+    "" Entry { id, text } = [LEADING_ID id STRING text];
     "end" End { next, commit } = ["next=" next "commit=" commit];
     "value" Value(text) = [STRING text];
     "end-of-values" EndOfValues { next, total, changed, seen } =
@@ -402,7 +406,7 @@ lines! { Answer:
 
 const ID: Form<EntryId> = Form { push: |id, out| id.push_field("", out), take: read_real_id };
 /// An entry id at the start of a line, without a leading space.
-const FIRST_ID: Form<EntryId> = Form { push: |id, out| push_id(out, *id), take: read_real_id };
+const LEADING_ID: Form<EntryId> = Form { push: |id, out| push_id(out, *id), take: read_real_id };
 /// The field `past=5`, which is omitted if it is 0.
 const PAST: Form<u64> = Form {
     push: |past, out| {
@@ -423,16 +427,16 @@ const ADDRESS: Form<String> = Form {
 
 const STRING: Form<Arc<str>> = Form { push: push_string, take: |tokens| Ok(Arc::from(&*tokens.string("the string")?)) };
 /// Optional free text at the end of a line.
-const WORDS: Form<String> = Form {
-    push: |words, out| {
-        if !words.is_empty() {
-            out.extend([" ", &plain(words)]);
+const FREE_TEXT: Form<String> = Form {
+    push: |text, out| {
+        if !text.is_empty() {
+            out.extend([" ", &plain(text)]);
         }
     },
     take: |tokens| match tokens.rest().strip_prefix(' ') {
         None => Ok(String::new()),
         Some("") => Err(tokens.error("expected words after the last space, found nothing")),
-        Some(words) => unplain(words).map(|words| words.into_owned()).map_err(|error| tokens.error(error)),
+        Some(text) => unplain(text).map(|text| text.into_owned()).map_err(|error| tokens.error(error)),
     },
 };
 const FAULT: Form<Fault> = Form { push: |fault, out| out.extend([" ", &fault.to_string()]), take: read_fault };

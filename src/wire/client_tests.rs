@@ -1,6 +1,6 @@
 use super::*;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::{any_text, lines_come_back, nothing_else_reads};
+use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
 
 const REQUESTS: &[&str] = &[
     "append \"x\"",
@@ -89,13 +89,13 @@ fn answer(answer: &Answer) -> String {
 }
 
 /// Decodes a response and encodes it again.
-fn answer_again(line: &str) -> Option<String> {
-    Answer::decode(line).ok().map(|answered| answer(&answered))
+fn round_trip_answer(line: &str) -> Option<String> {
+    Answer::decode(line).ok().map(|decoded| answer(&decoded))
 }
 
 #[test]
-fn requests_come_back_and_no_other_line_reads() {
-    let again = |line: &str| {
+fn requests_round_trip_and_other_lines_are_rejected() {
+    let round_trip = |line: &str| {
         let request = Request::decode(line).map_err(|error| {
             assert!(error.0.len() < 200 && !error.0.contains('\n'), "a refusal is one short line: {error}");
         });
@@ -104,21 +104,21 @@ fn requests_come_back_and_no_other_line_reads() {
         // The decoder accepts `from=1`, but the encoder omits it.
         Some(if line.replace(" from=1", "") == out { line.to_owned() } else { out })
     };
-    lines_come_back(REQUESTS, again);
-    nothing_else_reads(REQUESTS, again);
+    assert_round_trip(REQUESTS, round_trip);
+    assert_canonical(REQUESTS, round_trip);
     for bad in ["", "log from=0", "get \"a\" from=0", "keys from \"\"", &"x".repeat(100_000)] {
-        assert_eq!(again(bad), None);
+        assert_eq!(round_trip(bad), None);
     }
 }
 
 #[test]
-fn answers_come_back_and_need_all_their_words() {
-    lines_come_back(ANSWERS, answer_again);
+fn answers_round_trip_and_truncated_ones_are_rejected() {
+    assert_round_trip(ANSWERS, round_trip_answer);
     let mut random = Random::from_seed(3);
     let codes = ErrorCode::kinds().into_iter().filter(|word| *word != "session-gap");
     for word in codes.cycle().take(500) {
         let Ok(Answer::Error { code, .. }) = Answer::decode(&format!("error {word}")) else { panic!("{word}") };
-        let error = Answer::Error { code, text: any_text(&mut random) };
+        let error = Answer::Error { code, text: random_text(&mut random) };
         let line = answer(&error);
         assert!(line.starts_with(&format!("error {word}")) && Answer::decode(&line) == Ok(error), "{line}");
     }
@@ -131,20 +131,20 @@ fn answers_come_back_and_need_all_their_words() {
     };
     for line in ANSWERS {
         for (end, _) in line.match_indices(' ').filter(|(end, _)| !may_end(&line[..*end])) {
-            assert_eq!(answer_again(&line[..end]), None, "{}", &line[..end]);
+            assert_eq!(round_trip_answer(&line[..end]), None, "{}", &line[..end]);
         }
     }
     // A response may have extra fields that this version does not know.
-    nothing_else_reads(ANSWERS, |line| {
-        let known = answer_again(line)?;
-        assert_eq!(answer_again(&known), Some(known), "{line}");
+    assert_canonical(ANSWERS, |line| {
+        let known = round_trip_answer(line)?;
+        assert_eq!(round_trip_answer(&known), Some(known), "{line}");
         Some(line.to_owned())
     });
 }
 
 #[test]
-fn a_refusal_names_the_command_or_what_is_wrong_with_it() {
-    for (line, refusal) in [
+fn errors_name_the_unknown_command_or_invalid_field() {
+    for (line, expected) in [
         (
             "foo bar",
             "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello",
@@ -155,18 +155,18 @@ fn a_refusal_names_the_command_or_what_is_wrong_with_it() {
             "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello, found nothing",
         ),
     ] {
-        let refused = Request::decode(line).map_err(|error| answer(&Answer::refusing(line, &error)));
-        assert_eq!(refused, Err(refusal.to_string()));
+        let actual = Request::decode(line).map_err(|error| answer(&Answer::refusing(line, &error)));
+        assert_eq!(actual, Err(expected.to_string()));
     }
 }
 
 /// The extra fields simulate a newer version.
 #[test]
-fn an_answer_of_another_version_is_read_as_far_as_it_is_known() {
-    let ends_with_words =
+fn unknown_answer_fields_are_ignored() {
+    let ends_with_free_text =
         |line: &str| ["error", "unknown", "fault"].contains(&line.split(' ').next().unwrap_or_default());
-    for line in ANSWERS.iter().filter(|line| !ends_with_words(line)) {
-        assert_eq!(answer_again(&format!("{line} later=1 \"x\"")).as_deref(), Some(*line));
+    for line in ANSWERS.iter().filter(|line| !ends_with_free_text(line)) {
+        assert_eq!(round_trip_answer(&format!("{line} later=1 \"x\"")).as_deref(), Some(*line));
     }
     for (line, known) in [
         ("ok watching node_1 marks past=5", "ok watching node_1 past=5"),
@@ -178,17 +178,17 @@ fn an_answer_of_another_version_is_read_as_far_as_it_is_known() {
             "end-of-keys next \"applied=1\" applied=7 heard=never",
         ),
     ] {
-        assert_eq!(answer_again(line).as_deref(), Some(known), "{line}");
+        assert_eq!(round_trip_answer(line).as_deref(), Some(known), "{line}");
     }
-    assert!(answer_again("help me").is_some_and(|help| help.starts_with("help one request per line: append")));
+    assert!(round_trip_answer("help me").is_some_and(|help| help.starts_with("help one request per line: append")));
     let unknown = "error too-hot the machine needs a rest";
     let text = unknown.trim_start_matches("error ").to_string();
     assert_eq!(Answer::decode(unknown), Ok(Answer::Error { code: ErrorCode::Other, text }));
-    assert_eq!(answer_again(unknown).as_deref(), Some(unknown));
+    assert_eq!(round_trip_answer(unknown).as_deref(), Some(unknown));
 }
 
 #[test]
-fn the_status_of_another_version_is_read_as_far_as_it_is_known() {
+fn status_of_older_and_newer_versions_is_parsed() {
     let status = |line: &str| match Answer::decode(line) {
         Ok(Answer::Status(status)) => *status,
         other => panic!("{line}: {other:?}"),
@@ -212,7 +212,7 @@ fn the_status_of_another_version_is_read_as_far_as_it_is_known() {
 }
 
 #[test]
-fn bad_answers_are_refused() {
+fn malformed_answers_are_rejected() {
     for bad in [
         "",
         "nonsense",
@@ -226,7 +226,7 @@ fn bad_answers_are_refused() {
         "no-key \"\" applied=7 heard=never",
         "end-of-keys next b applied=7 heard=never",
     ] {
-        assert_eq!(answer_again(bad), None, "{bad}");
+        assert_eq!(round_trip_answer(bad), None, "{bad}");
     }
     let status = ANSWERS.iter().find(|line| line.starts_with("status")).expect("a status");
     for (good, bad) in [
@@ -243,6 +243,6 @@ fn bad_answers_are_refused() {
         ("node_3:other-disk", "node_0:other-disk"),
     ] {
         assert!(status.contains(good), "{good}");
-        assert_eq!(answer_again(&status.replacen(good, bad, 1)), None, "{bad}");
+        assert_eq!(round_trip_answer(&status.replacen(good, bad, 1)), None, "{bad}");
     }
 }

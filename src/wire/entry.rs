@@ -21,7 +21,7 @@ use crate::types::{
 };
 
 lines! { Command:
-    "no-op" Names(names) = [NAMES names];
+    "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];
     "append" Append { session, text } = [SESSION session TEXT text];
     "put" Write { session, write } if (write.kind == WriteKind::Put) = [SESSION session PUT write];
@@ -29,7 +29,7 @@ lines! { Command:
     "readmit" Readmit { node, disk } = ["" node "disk=" disk];
 }
 
-const NAMES: Form<Arc<Names>> = Form { push: push_names, take: read_names };
+const DISK_REGISTRATION: Form<Arc<Names>> = Form { push: push_registration, take: read_registration };
 pub const SESSION: Form<Option<Session>> = Form { push: push_session, take: read_session };
 pub const TEXT: Form<Arc<str>> = Form { push: push_string, take: read_text };
 pub const KEY: Form<Arc<str>> = Form { push: push_string, take: read_key };
@@ -72,14 +72,14 @@ pub fn read_command(tokens: &mut Tokens) -> Result<Command, TextError> {
     Ok(command)
 }
 
-fn push_names(names: &Arc<Names>, out: &mut String) {
+fn push_registration(names: &Arc<Names>, out: &mut String) {
     names.cluster.iter().for_each(|cluster| cluster.push_field("cluster=", out));
     // Writing to a String cannot fail.
     names.disks.iter().for_each(|(node, disk)| _ = write!(out, " {node}={disk}"));
 }
 
 /// Parses the optional cluster id and disks that follow `no-op`.
-fn read_names(tokens: &mut Tokens) -> Result<Arc<Names>, TextError> {
+fn read_registration(tokens: &mut Tokens) -> Result<Arc<Names>, TextError> {
     let cluster = if tokens.begins("cluster=") { Some(tokens.field("cluster=")?) } else { None };
     let mut disks = BTreeMap::new();
     while tokens.begins("node_") {
@@ -87,7 +87,7 @@ fn read_names(tokens: &mut Tokens) -> Result<Arc<Names>, TextError> {
             let (node, disk) = word.split_once('=')?;
             Some((node_id(node)?, DiskId(hex(disk, 16)?)))
         })?;
-        if disks.keys().next_back().is_some_and(|before| *before >= node) {
+        if disks.keys().next_back().is_some_and(|previous| *previous >= node) {
             return Err(tokens.error(format_args!("{node} is out of order")));
         }
         disks.insert(node, disk);
@@ -171,7 +171,7 @@ fn read_session(tokens: &mut Tokens) -> Result<Option<Session>, TextError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::symmetry_tests::{lines_come_back, nothing_else_reads};
+    use crate::text::symmetry_tests::{assert_canonical, assert_round_trip};
     use crate::types::{ClientId, EntryId, MAX_NUMBER, NodeId};
 
     const ENTRIES: &[&str] = &[
@@ -194,27 +194,27 @@ mod tests {
         tokens.end().map(|()| entry)
     }
 
-    fn written(entry: &Entry) -> String {
+    fn encoded(entry: &Entry) -> String {
         let mut out = String::new();
         push_entry(&mut out, entry);
         out
     }
 
-    fn change(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
+    fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
         let values = values.iter().map(|value| Arc::from(*value)).collect();
         Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
     }
 
     /// Also checks that `wire_bytes` is an upper bound, because the size limit of an AppendEntries relies on it.
     #[test]
-    fn entries_come_back_and_no_other_line_reads() {
-        let again = |line: &str| {
+    fn entries_round_trip_and_other_lines_are_rejected() {
+        let round_trip = |line: &str| {
             let entry = read(line).ok()?;
-            assert!(written(&entry).len() < entry.command.wire_bytes(), "{line}");
-            Some(written(&entry))
+            assert!(encoded(&entry).len() < entry.command.wire_bytes(), "{line}");
+            Some(encoded(&entry))
         };
-        lines_come_back(ENTRIES, again);
-        nothing_else_reads(ENTRIES, again);
+        assert_round_trip(ENTRIES, round_trip);
+        assert_canonical(ENTRIES, round_trip);
         // These lines look plausible, but no correct node writes them.
         for bad in [
             "0@1 no-op",
@@ -232,17 +232,17 @@ mod tests {
             "3@1 readmit node_0 disk=000000000000000a",
             "3@1 readmit node_10 disk=000000000000000a",
         ] {
-            assert_eq!(again(bad), None, "{bad}");
+            assert_eq!(round_trip(bad), None, "{bad}");
         }
     }
 
     #[test]
-    fn the_words_of_a_command_have_their_meaning() {
+    fn commands_parse_to_the_expected_variant() {
         for (line, command) in [
             ("3@1 no-op", Command::Noop),
             ("3@1 append \"x\"", Command::Append { session: None, text: "x".into() }),
-            ("3@1 put \"a\" \"x\"", change(None, WriteKind::Put, "a", &["x"])),
-            ("3@1 append-to \"a\" \"x\"", change(None, WriteKind::Append, "a", &["x"])),
+            ("3@1 put \"a\" \"x\"", write_command(None, WriteKind::Put, "a", &["x"])),
+            ("3@1 append-to \"a\" \"x\"", write_command(None, WriteKind::Append, "a", &["x"])),
             ("3@1 readmit node_3 disk=000000000000000a", Command::Readmit { node: NodeId(3), disk: DiskId(10) }),
         ] {
             assert_eq!(read(line), Ok(Entry { id: EntryId::new(3, 1), command }));
@@ -251,10 +251,10 @@ mod tests {
 
     /// The running checksum on every node covers this exact text.
     #[test]
-    fn a_change_that_the_first_released_version_wrote_stays_in_its_words() {
+    fn writes_from_the_first_release_keep_their_quoting() {
         let line = "2@1 put 1-267fc8dfcd9bdd4c 1 \"k\u{ad}y\" \"back\\\\u{ad}slash\" \"\u{feff}mark\\n\u{200b}\"";
         let entry = read(line).unwrap();
-        assert_eq!(written(&entry), line);
+        assert_eq!(encoded(&entry), line);
         assert_eq!(
             entry.command.words(),
             r#"put "k\u{ad}y" "back\\u{ad}slash" "\u{feff}mark\n\u{200b}""#,
@@ -268,50 +268,50 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_a_key_has_limits() {
+    fn key_writes_have_size_limits() {
         let entry = |kind, key: &str, values: &[&str]| Entry {
             id: EntryId::new(1, 1),
-            command: change(None, kind, key, values),
+            command: write_command(None, kind, key, values),
         };
         let key = "k".repeat(MAX_KEY_BYTES);
         let rest = "v".repeat(MAX_TEXT_BYTES - MAX_KEY_BYTES);
         for kind in [WriteKind::Put, WriteKind::Append] {
             for good in [entry(kind, &key, &[&rest]), entry(kind, "k", &[""; MAX_VALUES])] {
-                assert_eq!(read(&written(&good)), Ok(good));
+                assert_eq!(read(&encoded(&good)), Ok(good));
             }
             for bad in [
                 entry(kind, &format!("{key}k"), &["x"]),
                 entry(kind, &key, &[&rest, "x"]),
                 entry(kind, "k", &[""; MAX_VALUES + 1]),
             ] {
-                assert!(read(&written(&bad)).is_err());
+                assert!(read(&encoded(&bad)).is_err());
             }
         }
     }
 
     #[test]
-    fn no_entry_is_longer_than_it_is_said_to_be() {
+    fn wire_bytes_is_an_upper_bound() {
         let client = ClientId { born: MAX_NUMBER, nonce: u64::MAX };
         let session = Some(Session { client, seq: MAX_NUMBER });
         for command in [
-            change(session, WriteKind::Append, "\u{7f}", &["\u{7f}"; MAX_VALUES]),
+            write_command(session, WriteKind::Append, "\u{7f}", &["\u{7f}"; MAX_VALUES]),
             Command::Append { session, text: "\u{202e}".into() },
         ] {
             let entry = Entry { id: EntryId::new(MAX_NUMBER, MAX_NUMBER), command };
-            assert!(written(&entry).len() < entry.command.wire_bytes(), "{entry:?}");
+            assert!(encoded(&entry).len() < entry.command.wire_bytes(), "{entry:?}");
         }
     }
 
     #[test]
-    fn a_text_of_64_kib_is_the_longest() {
+    fn text_is_limited_to_64_kib() {
         let entry = |len| Entry {
             id: EntryId::new(1, 1),
             command: Command::Append { session: None, text: "\u{7f}".repeat(len).into() },
         };
         let longest = entry(MAX_TEXT_BYTES);
-        assert!(written(&longest).len() < super::super::MAX_LINE_BYTES / 2);
-        assert_eq!(read(&written(&longest)), Ok(longest));
-        let error = read(&written(&entry(MAX_TEXT_BYTES + 1))).map_err(|error| error.0);
+        assert!(encoded(&longest).len() < super::super::MAX_LINE_BYTES / 2);
+        assert_eq!(read(&encoded(&longest)), Ok(longest));
+        let error = read(&encoded(&entry(MAX_TEXT_BYTES + 1))).map_err(|error| error.0);
         assert_eq!(error, Err("the text has 65537 bytes, at most 65536 are allowed".to_string()));
     }
 }

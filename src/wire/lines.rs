@@ -11,12 +11,12 @@ use super::MAX_LINE_BYTES;
 use crate::text::{find, unpoisoned};
 
 /// The buffer size of an idle connection. Ten thousand idle connections need 40 MiB.
-const FIRST_BUFFER_BYTES: usize = 4 * 1024;
+const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
 /// The buffer size for a long line, enough for a string of the maximum length.
 const LONG_BUFFER_BYTES: usize = 128 * 1024;
 /// The maximum number of long buffers kept for reuse. Allocating one for each long line would take a third of a
 /// reader's time.
-const SPARE_BUFFERS: usize = 16;
+const MAX_SPARE_BUFFERS: usize = 16;
 /// The buffer size of a busy connection. A buffer that has grown beyond this for a long line shrinks afterward.
 const BUSY_BUFFER_BYTES: usize = 256 * 1024;
 
@@ -52,7 +52,7 @@ impl fmt::Display for LineError {
         match self {
             LineError::Io(error) => write!(f, "{error}"),
             LineError::Cut => f.write_str("the connection closed before the final newline; the request was rejected"),
-            LineError::TooLong(most) => write!(f, "the line is longer than {most} bytes"),
+            LineError::TooLong(max_len) => write!(f, "the line is longer than {max_len} bytes"),
             LineError::NoRoom => f.write_str("too many long requests at the same time; try again later"),
             LineError::NotUtf8 { at } => write!(f, "byte {at} of the line is not UTF-8"),
             LineError::Control { byte, at } => {
@@ -67,33 +67,35 @@ impl std::error::Error for LineError {}
 /// A memory limit, in bytes, that many readers share for their long lines.
 #[derive(Debug)]
 pub struct Budget {
-    left: AtomicUsize,
+    available: AtomicUsize,
     /// Unused long buffers, kept for reuse.
     spare: Mutex<Vec<Vec<u8>>>,
 }
 
 impl Budget {
     pub fn new(bytes: usize) -> Arc<Budget> {
-        Arc::new(Budget { left: AtomicUsize::new(bytes), spare: Mutex::default() })
+        Arc::new(Budget { available: AtomicUsize::new(bytes), spare: Mutex::default() })
     }
 
     /// Reserves `bytes`. Returns false if not enough are available.
     pub fn take(&self, bytes: usize) -> bool {
-        self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(bytes)).is_ok()
+        self.available
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |available| available.checked_sub(bytes))
+            .is_ok()
     }
 
     /// Releases `bytes` reserved by [`Budget::take`].
     pub fn give_back(&self, bytes: usize) {
-        self.left.fetch_add(bytes, Ordering::AcqRel);
+        self.available.fetch_add(bytes, Ordering::AcqRel);
     }
 
-    fn long_buffer(&self) -> Vec<u8> {
+    fn take_long_buffer(&self) -> Vec<u8> {
         self.spare().pop().unwrap_or_else(|| vec![0; LONG_BUFFER_BYTES])
     }
 
-    fn keep(&self, buffer: Vec<u8>) {
+    fn recycle(&self, buffer: Vec<u8>) {
         let mut spare = self.spare();
-        if buffer.len() == LONG_BUFFER_BYTES && spare.len() < SPARE_BUFFERS {
+        if buffer.len() == LONG_BUFFER_BYTES && spare.len() < MAX_SPARE_BUFFERS {
             spare.push(buffer);
         }
     }
@@ -108,11 +110,11 @@ impl Budget {
 pub struct LineReader<R> {
     stream: R,
     /// The maximum length of a line, including its line ending.
-    most: usize,
+    max_len: usize,
     /// The budget that pays for buffer space beyond [`INITIAL_BUFFER_BYTES`].
     budget: Option<Arc<Budget>>,
     /// The number of bytes currently reserved from the budget.
-    taken: usize,
+    reserved: usize,
     buffer: Vec<u8>,
     /// `buffer[start..end]` holds the unconsumed input, and `buffer[start..searched]` is known to contain no `\n`.
     start: usize,
@@ -122,22 +124,22 @@ pub struct LineReader<R> {
 
 impl<R: Read> LineReader<R> {
     pub fn new(stream: R) -> LineReader<R> {
-        LineReader::with(stream, MAX_LINE_BYTES, None)
+        LineReader::with_limits(stream, MAX_LINE_BYTES, None)
     }
 
     /// Creates a reader for lines of at most `max_len` bytes. Buffers for long lines count against `budget`.
-    pub fn within(stream: R, most: usize, budget: &Arc<Budget>) -> LineReader<R> {
-        LineReader::with(stream, most, Some(budget.clone()))
+    pub fn within(stream: R, max_len: usize, budget: &Arc<Budget>) -> LineReader<R> {
+        LineReader::with_limits(stream, max_len, Some(budget.clone()))
     }
 
-    fn with(stream: R, most: usize, budget: Option<Arc<Budget>>) -> LineReader<R> {
-        LineReader { stream, most, budget, taken: 0, buffer: Vec::new(), start: 0, searched: 0, end: 0 }
+    fn with_limits(stream: R, max_len: usize, budget: Option<Arc<Budget>>) -> LineReader<R> {
+        LineReader { stream, max_len, budget, reserved: 0, buffer: Vec::new(), start: 0, searched: 0, end: 0 }
     }
 
     /// Lifts the limits for a peer: lines may be up to [`MAX_LINE_BYTES`], and no longer count against the budget.
     pub fn trust(&mut self) {
-        self.give_back(Vec::new());
-        (self.most, self.budget) = (MAX_LINE_BYTES, None);
+        self.release_buffer(Vec::new());
+        (self.max_len, self.budget) = (MAX_LINE_BYTES, None);
     }
 
     pub fn stream(&mut self) -> &mut R {
@@ -152,17 +154,17 @@ impl<R: Read> LineReader<R> {
     /// Reads once from the stream, unless a complete line is already buffered. Returns true if a line is complete, the
     /// line is too long, or the stream has ended.
     pub fn advance(&mut self) -> Result<bool, LineError> {
-        if self.has_line() || self.end - self.start >= self.most {
+        if self.has_line() || self.end - self.start >= self.max_len {
             return Ok(true);
         }
-        if !self.make_room() {
+        if !self.prepare_buffer() {
             return Err(LineError::NoRoom);
         }
         Ok(self.fill().map_err(LineError::Io)? == 0 || self.has_line())
     }
 
     /// Returns the buffered input, starting at the next line.
-    pub fn begun(&self) -> &[u8] {
+    pub fn buffered(&self) -> &[u8] {
         &self.buffer[self.start..self.end]
     }
 
@@ -172,17 +174,17 @@ impl<R: Read> LineReader<R> {
         let Some(newline) = self.find_newline() else {
             return match self.end - self.start {
                 0 => Ok(Line::End),
-                length if length >= self.most => Err(LineError::TooLong(self.most)),
+                length if length >= self.max_len => Err(LineError::TooLong(self.max_len)),
                 _ => Err(LineError::Cut),
             };
         };
         let line = self.start..newline;
         (self.start, self.searched) = (newline + 1, newline + 1);
-        if line.len() >= self.most {
-            return Err(LineError::TooLong(self.most));
+        if line.len() >= self.max_len {
+            return Err(LineError::TooLong(self.max_len));
         }
         let line = &self.buffer[line];
-        checked(line.strip_suffix(b"\r").unwrap_or(line)).map(Line::Complete)
+        validate(line.strip_suffix(b"\r").unwrap_or(line)).map(Line::Complete)
     }
 
     fn find_newline(&mut self) -> Option<usize> {
@@ -206,7 +208,7 @@ impl<R: Read> LineReader<R> {
     }
 
     /// Compacts and resizes the buffer before a read. Returns false if it must grow, but the budget is exhausted.
-    fn make_room(&mut self) -> bool {
+    fn prepare_buffer(&mut self) -> bool {
         // A full buffer indicates a busy connection or a long line.
         let full = self.end == self.buffer.len();
         if self.start > 0 {
@@ -217,10 +219,10 @@ impl<R: Read> LineReader<R> {
         }
         let size = self.buffer.len();
         // Between lines, a reader with a budget releases its long buffer for other readers.
-        let keep = if self.budget.is_some() { FIRST_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
-        if self.end == 0 && size > keep {
-            let long = std::mem::replace(&mut self.buffer, vec![0; keep]);
-            self.give_back(long);
+        let resting_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
+        if self.end == 0 && size > resting_size {
+            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; resting_size]);
+            self.release_buffer(long_buffer);
         } else if full && (self.end == size || size < BUSY_BUFFER_BYTES) {
             return self.grow() || self.end < size;
         }
@@ -231,25 +233,25 @@ impl<R: Read> LineReader<R> {
     fn grow(&mut self) -> bool {
         let size = self.buffer.len();
         let Some(budget) = &self.budget else {
-            self.buffer.resize((size * 2).max(FIRST_BUFFER_BYTES), 0);
+            self.buffer.resize((size * 2).max(INITIAL_BUFFER_BYTES), 0);
             return true;
         };
-        let larger = match size {
-            0 => FIRST_BUFFER_BYTES,
+        let new_size = match size {
+            0 => INITIAL_BUFFER_BYTES,
             1..LONG_BUFFER_BYTES => (size * 8).min(LONG_BUFFER_BYTES),
             _ => size * 2,
         };
-        let more = larger - size.max(FIRST_BUFFER_BYTES);
-        if !budget.take(more) {
+        let extra = new_size - size.max(INITIAL_BUFFER_BYTES);
+        if !budget.take(extra) {
             return false;
         }
-        self.taken += more;
-        if larger == LONG_BUFFER_BYTES {
-            let mut long = budget.long_buffer();
-            long[..self.end].copy_from_slice(&self.buffer[..self.end]);
-            self.buffer = long;
+        self.reserved += extra;
+        if new_size == LONG_BUFFER_BYTES {
+            let mut long_buffer = budget.take_long_buffer();
+            long_buffer[..self.end].copy_from_slice(&self.buffer[..self.end]);
+            self.buffer = long_buffer;
         } else {
-            self.buffer.resize(larger, 0);
+            self.buffer.resize(new_size, 0);
         }
         true
     }
@@ -257,10 +259,10 @@ impl<R: Read> LineReader<R> {
 
 impl<R> LineReader<R> {
     /// Returns a long buffer and the reserved bytes to the budget.
-    fn give_back(&mut self, buffer: Vec<u8>) {
+    fn release_buffer(&mut self, buffer: Vec<u8>) {
         if let Some(budget) = &self.budget {
-            budget.keep(buffer);
-            budget.give_back(std::mem::take(&mut self.taken));
+            budget.recycle(buffer);
+            budget.give_back(std::mem::take(&mut self.reserved));
         }
     }
 }
@@ -268,12 +270,12 @@ impl<R> LineReader<R> {
 impl<R> Drop for LineReader<R> {
     fn drop(&mut self) {
         let buffer = std::mem::take(&mut self.buffer);
-        self.give_back(buffer);
+        self.release_buffer(buffer);
     }
 }
 
 /// Checks that a line is UTF-8 without control characters.
-fn checked(line: &[u8]) -> Result<&str, LineError> {
+fn validate(line: &[u8]) -> Result<&str, LineError> {
     // The fold has no early exit, so the compiler can vectorize it.
     if line.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f))
         && let Some(at) = line.iter().position(u8::is_ascii_control)
@@ -290,20 +292,20 @@ mod tests {
     use crate::text::random::Random;
 
     /// Yields its bytes in chunks of random length, interleaved with interruptions and timeouts.
-    struct Pieces<'a> {
+    struct RandomChunks<'a> {
         bytes: &'a [u8],
         random: Random,
-        most: u64,
+        max_len: u64,
     }
 
-    impl Read for Pieces<'_> {
+    impl Read for RandomChunks<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             match self.random.below(8) {
                 0 => return Err(io::ErrorKind::Interrupted.into()),
                 1 => return Err(io::ErrorKind::WouldBlock.into()),
                 _ => {}
             }
-            let len = (1 + self.random.below(self.most) as usize).min(buffer.len()).min(self.bytes.len());
+            let len = (1 + self.random.below(self.max_len) as usize).min(buffer.len()).min(self.bytes.len());
             buffer[..len].copy_from_slice(&self.bytes[..len]);
             self.bytes = &self.bytes[len..];
             Ok(len)
@@ -315,15 +317,15 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_whatever_the_pieces() {
+    fn lines_are_independent_of_chunk_boundaries() {
         for seed in 0..cases(10) {
             let mut random = Random::from_seed(seed);
-            let most = 1 << random.below(20);
+            let max_len = 1 << random.below(20);
             let lengths = [0, 1, 5, 100, 4095, 4096, 10_000, 300_000, MAX_LINE_BYTES - 1];
             let lines: Vec<String> =
                 (0..10).map(|n| char::from(b'a' + n).to_string().repeat(lengths[random.below(9) as usize])).collect();
             let text = lines.join("\n") + "\nlast";
-            let mut reader = LineReader::new(Pieces { bytes: text.as_bytes(), random, most });
+            let mut reader = LineReader::new(RandomChunks { bytes: text.as_bytes(), random, max_len });
             let mut read = Vec::new();
             loop {
                 match reader.read() {
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn says_whether_another_line_has_come() {
+    fn has_line_reports_a_buffered_line() {
         let mut reader = LineReader::new(&b"a\r\nb\n\nc"[..]);
         assert!(!reader.has_line());
         assert_eq!(next(&mut reader), Ok(Line::Complete("a")));
@@ -351,24 +353,24 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_coming_in_is_seen_after_each_piece() {
+    fn a_partial_line_is_visible_after_each_read() {
         let line = "x".repeat(300_000) + "\n";
         let (random, bytes) = (Random::from_seed(1), line.as_bytes());
-        let mut reader = LineReader::new(Pieces { bytes, random, most: 5000 });
-        let (mut pieces, mut seen) = (0, 0);
+        let mut reader = LineReader::new(RandomChunks { bytes, random, max_len: 5000 });
+        let (mut chunks, mut received) = (0, 0);
         loop {
             match reader.advance() {
                 Ok(true) => break,
                 Ok(false) => {
-                    assert!(reader.begun().len() > seen && reader.begun().starts_with(b"xxx"));
-                    (pieces, seen) = (pieces + 1, reader.begun().len());
+                    assert!(reader.buffered().len() > received && reader.buffered().starts_with(b"xxx"));
+                    (chunks, received) = (chunks + 1, reader.buffered().len());
                 }
                 Err(LineError::Io(error)) => assert_eq!(error.kind(), io::ErrorKind::WouldBlock),
                 Err(error) => panic!("{error}"),
             }
         }
-        assert!(pieces >= 60, "{pieces} pieces of at most 5000 bytes");
-        assert!(matches!(reader.read(), Ok(Line::Complete(whole)) if whole.len() == 300_000));
+        assert!(chunks >= 60, "{chunks} pieces of at most 5000 bytes");
+        assert!(matches!(reader.read(), Ok(Line::Complete(complete)) if complete.len() == 300_000));
     }
 
     #[test]
@@ -386,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_never_ends_is_given_up_at_the_limit() {
+    fn an_endless_line_fails_at_the_limit() {
         let too_long = || Err("the line is longer than 1048576 bytes".to_string());
         let mut reader = LineReader::new(io::repeat(b'x'));
         assert_eq!(next(&mut reader), too_long());
@@ -397,32 +399,32 @@ mod tests {
     }
 
     #[test]
-    fn long_lines_share_a_budget_and_give_it_back() {
+    fn long_lines_reserve_and_release_a_shared_budget() {
         let budget = Budget::new(128 * 1024);
-        let left = || budget.left.load(Ordering::Relaxed);
+        let available = || budget.available.load(Ordering::Relaxed);
         let text = "x".repeat(50_000) + "\n";
         let mut first = LineReader::within(text.as_bytes(), 100_000, &budget);
         assert!(matches!(first.read(), Ok(Line::Complete(line)) if line.len() == 50_000));
-        assert_eq!(left(), 4 * 1024, "a buffer of 128 KiB, of which the first 4 are everybody's");
+        assert_eq!(available(), 4 * 1024, "a buffer of 128 KiB, of which the first 4 are everybody's");
         assert!(matches!(LineReader::within(text.as_bytes(), 100_000, &budget).read(), Err(LineError::NoRoom)));
         let mut short = LineReader::within(&b"a\nb\n"[..], 100_000, &budget);
         assert_eq!(next(&mut short), Ok(Line::Complete("a")), "a short line needs nothing of it");
         assert_eq!(next(&mut first), Ok(Line::End));
-        assert_eq!(left(), 128 * 1024, "between lines nothing is kept");
+        assert_eq!(available(), 128 * 1024, "between lines nothing is kept");
         let mut too_long = LineReader::within(text.as_bytes(), 40_000, &budget);
         assert_eq!(next(&mut too_long), Err("the line is longer than 40000 bytes".to_string()));
         drop(too_long);
-        assert_eq!(left(), 128 * 1024);
+        assert_eq!(available(), 128 * 1024);
         // A trusted peer does not use the budget.
         let mut peer = LineReader::within(text.as_bytes(), 40_000, &budget);
         peer.trust();
         assert!(matches!(peer.read(), Ok(Line::Complete(_))));
-        assert_eq!(left(), 128 * 1024);
+        assert_eq!(available(), 128 * 1024);
         assert_eq!(budget.spare().len(), 1, "the long buffer waits for the next long line");
     }
 
     #[test]
-    fn a_long_line_does_not_keep_its_memory() {
+    fn the_buffer_shrinks_after_a_long_line() {
         let text = "x".repeat(MAX_LINE_BYTES - 1) + "\ny\n";
         let mut reader = LineReader::new(text.as_bytes());
         while !matches!(reader.read(), Ok(Line::End)) {}

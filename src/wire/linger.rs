@@ -5,24 +5,24 @@ use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
 /// Limits on the time spent and the bytes discarded while closing a connection.
-const LINGER: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 * 1024 * 1024;
 
 /// Shuts down the write half, then discards any remaining input. Closing a socket with unread input would reset the
 /// connection, and the client could lose the last response.
 pub fn linger(mut stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
-    let deadline = Instant::now() + LINGER;
+    let deadline = Instant::now() + LINGER_TIMEOUT;
     let mut buffer = [0; 4096];
-    let mut left = LINGER_BYTES;
-    while left > 0 {
-        let patience = deadline.saturating_duration_since(Instant::now());
-        if patience.is_zero() || stream.set_read_timeout(Some(patience)).is_err() {
+    let mut bytes_left = LINGER_BYTES;
+    while bytes_left > 0 {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        if timeout.is_zero() || stream.set_read_timeout(Some(timeout)).is_err() {
             return;
         }
         match stream.read(&mut buffer) {
             Ok(0) | Err(_) => return,
-            Ok(count) => left = left.saturating_sub(count),
+            Ok(count) => bytes_left = bytes_left.saturating_sub(count),
         }
     }
 }

@@ -101,26 +101,26 @@ pub fn decode(line: &str) -> Result<Message, TextError> {
     let term = tokens.field("term=")?;
     let message = Message { term, body: Body::take_fields(kind, tokens)? };
     tokens.end()?;
-    impossible(&message).map_or(Ok(message), |why| Err(tokens.error(why)))
+    find_inconsistency(&message).map_or(Ok(message), |reason| Err(tokens.error(reason)))
 }
 
 /// Returns an error message if no correct node could have sent this message.
-fn impossible(Message { term, body }: &Message) -> Option<String> {
+fn find_inconsistency(Message { term, body }: &Message) -> Option<String> {
     let too_new = |id: EntryId| (id.term > *term).then(|| format!("{id} is newer than the sender's term {term}"));
     match body {
         Body::PreVote { last, .. } | Body::RequestVote { last, .. } => too_new(*last),
-        Body::Rejected { prev, conflict, .. } => too_new(*prev).or_else(|| too_new(id_of(*conflict))),
+        Body::Rejected { prev, conflict, .. } => too_new(*prev).or_else(|| too_new(conflict_id(*conflict))),
         Body::AppendEntries { prev, entries, .. } => too_new(*prev).or_else(|| {
-            let before = iter::once(*prev).chain(entries.iter().map(|entry| entry.id));
-            before.zip(entries).find_map(|(before, Entry { id, .. })| {
-                let wrong = if id.index != before.index + 1 {
+            let previous = iter::once(*prev).chain(entries.iter().map(|entry| entry.id));
+            previous.zip(entries).find_map(|(previous, Entry { id, .. })| {
+                let detail = if id.index != previous.index + 1 {
                     ": a gap in the indexes".to_owned()
-                } else if id.term < before.term || id.term > *term {
+                } else if id.term < previous.term || id.term > *term {
                     format!(" and from a node in term {term}")
                 } else {
                     return None;
                 };
-                Some(format!("entry {id} comes after {before}{wrong}"))
+                Some(format!("entry {id} comes after {previous}{detail}"))
             })
         }),
         Body::InstallSnapshot { meta: SnapshotMeta { last: EntryId::ZERO, .. }, .. }
@@ -136,10 +136,10 @@ fn impossible(Message { term, body }: &Message) -> Option<String> {
 }
 
 /// Returns the term of a partially received AppendEntries or InstallSnapshot, given the start of its line.
-pub fn arriving_term(begun: &[u8]) -> Option<Term> {
-    let begun = &begun[..begun.len().min(64)];
+pub fn arriving_term(prefix: &[u8]) -> Option<Term> {
+    let prefix = &prefix[..prefix.len().min(64)];
     let rest =
-        [&b"append-entries term="[..], b"install-snapshot term="].iter().find_map(|kind| begun.strip_prefix(*kind))?;
+        [&b"append-entries term="[..], b"install-snapshot term="].iter().find_map(|kind| prefix.strip_prefix(*kind))?;
     let end = rest.iter().position(|byte| *byte == b' ')?;
     str::from_utf8(&rest[..end]).ok()?.parse().ok()
 }
@@ -163,17 +163,17 @@ impl Field for Vec<Entry> {
         while !tokens.is_empty() && entries.len() < count as usize {
             entries.push(read_entry(tokens)?);
         }
-        let wrong = match entries.len() as u64 {
+        let actual = match entries.len() as u64 {
             found if found < count => format!("only {found}"),
             _ if !tokens.is_empty() && !tokens.begins("sum=") => "more".to_owned(),
             _ => return Ok(entries),
         };
-        Err(tokens.error(format_args!("{name} announces {count}, but {wrong} follow")))
+        Err(tokens.error(format_args!("{name} announces {count}, but {actual} follow")))
     }
 }
 
 /// Implements `Field` for optional values at the end of a line.
-macro_rules! last_fields {
+macro_rules! optional_trailing_fields {
     ($($type:ty),+) => {$(
         impl Field for Option<$type> {
             fn push_field(&self, name: &str, out: &mut String) {
@@ -188,7 +188,7 @@ macro_rules! last_fields {
 }
 
 // The disk of a readmitted voter, and the log checksum, which older versions omit.
-last_fields!(DiskId, u32);
+optional_trailing_fields!(DiskId, u32);
 
 /// The field `prev=5@2`, or `prev=5@0` if the leader has no entry at index 5.
 const PREV: Form<EntryId> = Form {
@@ -215,14 +215,14 @@ impl Field for Arc<str> {
 
 values! {
     Prev: "INDEX@TERM", |out, prev| push_id(out, prev.0), |word| any_id(word).filter(|id| id.index > 0 || id.term == 0).map(Prev);
-    Conflict: "INDEX@TERM, the index at least 1", |out, conflict| push_id(out, id_of(*conflict)), |word| {
+    Conflict: "INDEX@TERM, the index at least 1", |out, conflict| push_id(out, conflict_id(*conflict)), |word| {
         let id = any_id(word).filter(|id| id.index > 0)?;
         Some(if id.term == 0 { Conflict::Lacks(id.index) } else { Conflict::Term(id) })
     };
 }
 
 /// Returns the entry id that encodes a conflict on the wire. Term 0 stands for [`Conflict::Lacks`].
-fn id_of(conflict: Conflict) -> EntryId {
+fn conflict_id(conflict: Conflict) -> EntryId {
     match conflict {
         Conflict::Term(first) => first,
         Conflict::Lacks(index) => EntryId::new(index, 0),

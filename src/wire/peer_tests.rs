@@ -1,5 +1,5 @@
 use super::*;
-use crate::text::symmetry_tests::{lines_come_back, nothing_else_reads};
+use crate::text::symmetry_tests::{assert_canonical, assert_round_trip};
 use crate::types::message::{CHUNK_BYTES, MAX_APPEND_BYTES};
 use crate::types::{Command, MAX_NUMBER};
 
@@ -27,22 +27,22 @@ const MESSAGES: &[&str] = &[
     "receiving term=4",
 ];
 
-fn written(message: &Message) -> String {
+fn encoded(message: &Message) -> String {
     let mut out = String::new();
     encode(message, &mut out);
     out
 }
 
 #[test]
-fn messages_come_back_and_no_other_line_reads() {
-    let again = |line: &str| decode(line).ok().map(|message| written(&message));
-    lines_come_back(MESSAGES, again);
-    nothing_else_reads(MESSAGES, again);
+fn messages_round_trip_and_other_lines_are_rejected() {
+    let round_trip = |line: &str| decode(line).ok().map(|message| encoded(&message));
+    assert_round_trip(MESSAGES, round_trip);
+    assert_canonical(MESSAGES, round_trip);
 }
 
 #[test]
-fn hellos_come_back_and_no_other_line_reads() {
-    let again = |line: &str| {
+fn hellos_round_trip_and_other_lines_are_rejected() {
+    let round_trip = |line: &str| {
         let mut out = String::new();
         encode_hello(&decode_hello(line).ok()?, &mut out);
         Some(out)
@@ -52,36 +52,36 @@ fn hellos_come_back_and_no_other_line_reads() {
         "hello node_2 of 3 disk=9f3a01c2d4e5f607 cluster=000000000000000a",
         "hello node_2 of 3 disk=9f3a01c2d4e5f607 cluster=000000000000000a since=12@4",
     ];
-    lines_come_back(&hellos, again);
-    nothing_else_reads(&hellos, again);
+    assert_round_trip(&hellos, round_trip);
+    assert_canonical(&hellos, round_trip);
     for size in [1, 10] {
-        assert_eq!(again(&hellos[0].replace("of 3", &format!("of {size}"))), None);
+        assert_eq!(round_trip(&hellos[0].replace("of 3", &format!("of {size}"))), None);
     }
-    assert_eq!(again(&hellos[2].replace("12@4", "0@0")), None);
+    assert_eq!(round_trip(&hellos[2].replace("12@4", "0@0")), None);
 }
 
 #[test]
-fn what_no_correct_node_can_say_is_refused() {
-    let appended = |rest: &str| format!("append-entries term=4 prev=5@2 commit=4 heartbeat=no round=3 {rest}");
-    let piece = |last: &str, offset: u64| {
+fn inconsistent_messages_are_rejected() {
+    let append_entries = |rest: &str| format!("append-entries term=4 prev=5@2 commit=4 heartbeat=no round=3 {rest}");
+    let chunk = |last: &str, offset: u64| {
         format!("install-snapshot term=4 last={last} sum=1f3c09aa bytes=9 crc=77aa01c2 offset={offset} data \"x\"")
     };
     for (line, error) in [
-        (appended("entries=2 6@4 no-op"), "entries= announces 2, but only 1 follow"),
-        (appended("entries=1"), "entries= announces 1, but only 0 follow"),
-        (appended("entries=0 6@4 no-op"), "entries= announces 0, but more follow"),
-        (appended("entries=1 6@4 no-op 7@4 no-op"), "entries= announces 1, but more follow"),
-        (appended("entries=1 7@4 no-op"), "entry 7@4 comes after 5@2: a gap in the indexes"),
-        (appended("entries=1 5@4 no-op"), "entry 5@4 comes after 5@2: a gap in the indexes"),
-        (appended("entries=1 6@1 no-op"), "entry 6@1 comes after 5@2 and from a node in term 4"),
-        (appended("entries=1 6@5 no-op"), "entry 6@5 comes after 5@2 and from a node in term 4"),
-        (appended("entries=2 6@4 no-op 7@3 no-op"), "entry 7@3 comes after 6@4 and from a node in term 4"),
-        (appended("entries=513"), "entries= expected at most 512, found \"513\""),
+        (append_entries("entries=2 6@4 no-op"), "entries= announces 2, but only 1 follow"),
+        (append_entries("entries=1"), "entries= announces 1, but only 0 follow"),
+        (append_entries("entries=0 6@4 no-op"), "entries= announces 0, but more follow"),
+        (append_entries("entries=1 6@4 no-op 7@4 no-op"), "entries= announces 1, but more follow"),
+        (append_entries("entries=1 7@4 no-op"), "entry 7@4 comes after 5@2: a gap in the indexes"),
+        (append_entries("entries=1 5@4 no-op"), "entry 5@4 comes after 5@2: a gap in the indexes"),
+        (append_entries("entries=1 6@1 no-op"), "entry 6@1 comes after 5@2 and from a node in term 4"),
+        (append_entries("entries=1 6@5 no-op"), "entry 6@5 comes after 5@2 and from a node in term 4"),
+        (append_entries("entries=2 6@4 no-op 7@3 no-op"), "entry 7@3 comes after 6@4 and from a node in term 4"),
+        (append_entries("entries=513"), "entries= expected at most 512, found \"513\""),
         ("pre-vote term=3 last=5@4".to_owned(), "5@4 is newer than the sender's term 3"),
         ("request-vote term=3 last=5@4".to_owned(), "5@4 is newer than the sender's term 3"),
         ("request-vote term=3 last=5@0".to_owned(), "last= expected"),
-        (appended("entries=0 sum=1f3c"), "sum= expected"),
-        (appended("entries=0 sum=1f3c09aa x"), "expected the end of the line"),
+        (append_entries("entries=0 sum=1f3c"), "sum= expected"),
+        (append_entries("entries=0 sum=1f3c09aa x"), "expected the end of the line"),
         ("append-entries term=4 prev=0@4 commit=4 heartbeat=no round=3 entries=0".to_owned(), "prev= expected"),
         (
             "append-entries-reply term=4 rejected=9@5 conflict=5@2 round=3".to_owned(),
@@ -93,14 +93,14 @@ fn what_no_correct_node_can_say_is_refused() {
         ),
         ("append-entries-reply term=4 rejected=9@4 conflict=0@0 round=3".to_owned(), "conflict= expected"),
         ("append-entries-reply term=4 matched=9007199254740992 round=3".to_owned(), "matched= expected"),
-        (piece("0@0", 0), "a snapshot without entries"),
-        (piece("5@5", 0), "5@5 is newer than the sender's term"),
-        (piece("5@2", 9), "1 bytes at 9 of a snapshot of 9"),
-        (piece("5@2", MAX_NUMBER), "of a snapshot of 9"),
+        (chunk("0@0", 0), "a snapshot without entries"),
+        (chunk("5@5", 0), "5@5 is newer than the sender's term"),
+        (chunk("5@2", 9), "1 bytes at 9 of a snapshot of 9"),
+        (chunk("5@2", MAX_NUMBER), "of a snapshot of 9"),
         ("install-snapshot-reply term=4 last=0@0 crc=77aa01c2 through=9".to_owned(), "a snapshot without entries"),
     ] {
-        let refused = decode(&line).expect_err(&line).to_string();
-        assert!(refused.contains(error), "{line}: {refused}");
+        let actual = decode(&line).expect_err(&line).to_string();
+        assert!(actual.contains(error), "{line}: {actual}");
     }
 }
 
@@ -121,7 +121,7 @@ fn the_largest_messages_fit_a_line() {
         Body::InstallSnapshot { meta, offset, data: data.into() },
     ] {
         let message = Message { term: MAX_NUMBER, body };
-        let line = written(&message);
+        let line = encoded(&message);
         assert!(line.len() < super::super::MAX_LINE_BYTES, "{}", line.len());
         assert_eq!(decode(&line), Ok(message));
     }

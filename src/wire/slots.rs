@@ -12,7 +12,7 @@ use crate::text::unpoisoned;
 
 /// [`Slots::take_soon`] evicts only connections that have been idle for at least this long. On a busy machine, a
 /// connection may appear idle only because its thread has not read the next request yet.
-const FRESH: Duration = Duration::from_secs(1);
+const MIN_IDLE: Duration = Duration::from_secs(1);
 
 /// A fixed-size pool of connection slots.
 #[derive(Debug)]
@@ -20,20 +20,20 @@ pub struct Slots {
     /// The total number of slots.
     most: usize,
     /// A counter that provides slot ids, and orders the connections by the time at which they became idle.
-    next: AtomicU64,
-    taken: Mutex<Taken>,
-    given_back: Condvar,
+    next_sequence: AtomicU64,
+    taken: Mutex<Occupancy>,
+    released: Condvar,
 }
 
 #[derive(Debug)]
-struct Taken {
-    connections: BTreeMap<u64, Holder>,
+struct Occupancy {
+    connections: BTreeMap<u64, Connection>,
     /// When a slot was last acquired.
-    got_at: Instant,
+    last_acquired: Instant,
 }
 
 #[derive(Debug)]
-struct Holder {
+struct Connection {
     stream: Arc<TcpStream>,
     activity: Arc<Mutex<Activity>>,
     /// The number of requests in flight. A connection is not evicted while its client is waiting for a response.
@@ -54,57 +54,68 @@ enum Activity {
 #[derive(Debug)]
 pub struct Slot {
     slots: Arc<Slots>,
-    number: u64,
+    id: u64,
     activity: Arc<Mutex<Activity>>,
     /// The number of requests that the connection's thread has read, but that have no response yet.
     pub unanswered: Arc<AtomicUsize>,
 }
 
 impl Slots {
-    pub fn new(most: usize) -> Arc<Slots> {
-        let taken = Taken { connections: BTreeMap::new(), got_at: Instant::now() };
-        Arc::new(Slots { most, next: AtomicU64::new(0), taken: Mutex::new(taken), given_back: Condvar::new() })
+    pub fn new(capacity: usize) -> Arc<Slots> {
+        let taken = Occupancy { connections: BTreeMap::new(), last_acquired: Instant::now() };
+        Arc::new(Slots {
+            most: capacity,
+            next_sequence: AtomicU64::new(0),
+            taken: Mutex::new(taken),
+            released: Condvar::new(),
+        })
     }
 
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
     /// all slots are in use and no connection is idle.
     pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
-        self.take_from(&mut self.lock(), stream, Duration::ZERO)
+        self.try_acquire(&mut self.lock(), stream, Duration::ZERO)
     }
 
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
     /// suits many short-lived connections. Returns `None` once no connection has acquired a slot for `timeout`.
-    pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, patience: Duration) -> Option<Slot> {
+    pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut taken = self.lock();
         loop {
-            if let Some(slot) = self.take_from(&mut taken, stream, FRESH) {
+            if let Some(slot) = self.try_acquire(&mut taken, stream, MIN_IDLE) {
                 return Some(slot);
             }
-            let left = patience.saturating_sub(taken.got_at.elapsed());
-            if left.is_zero() {
+            let remaining = timeout.saturating_sub(taken.last_acquired.elapsed());
+            if remaining.is_zero() {
                 return None;
             }
-            let woken = self.given_back.wait_timeout(taken, left.min(FRESH / 20));
+            let woken = self.released.wait_timeout(taken, remaining.min(MIN_IDLE / 20));
             taken = unpoisoned(woken).0;
         }
     }
 
     /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
-    fn take_from(self: &Arc<Slots>, taken: &mut Taken, stream: &Arc<TcpStream>, idle: Duration) -> Option<Slot> {
-        if taken.connections.len() >= self.most && !taken.close_longest_idle(idle) {
+    fn try_acquire(
+        self: &Arc<Slots>,
+        taken: &mut Occupancy,
+        stream: &Arc<TcpStream>,
+        min_idle: Duration,
+    ) -> Option<Slot> {
+        if taken.connections.len() >= self.most && !taken.close_longest_idle(min_idle) {
             return None;
         }
-        let number = self.next();
-        taken.got_at = Instant::now();
-        let activity = Arc::new(Mutex::new(Activity::Idle(number, taken.got_at)));
+        let id = self.next_sequence();
+        taken.last_acquired = Instant::now();
+        let activity = Arc::new(Mutex::new(Activity::Idle(id, taken.last_acquired)));
         let unanswered = Arc::<AtomicUsize>::default();
-        let connection = Holder { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
-        taken.connections.insert(number, connection);
-        Some(Slot { slots: self.clone(), number, activity, unanswered })
+        let connection =
+            Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
+        taken.connections.insert(id, connection);
+        Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
 
-    fn next(&self) -> u64 {
-        self.next.fetch_add(1, Ordering::Relaxed)
+    fn next_sequence(&self) -> u64 {
+        self.next_sequence.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Evicts the longest-idle connection, to free a file descriptor or a thread. Returns false if none is idle.
@@ -122,41 +133,41 @@ impl Slots {
         self.lock().connections.len()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Taken> {
+    fn lock(&self) -> MutexGuard<'_, Occupancy> {
         unpoisoned(self.taken.lock())
     }
 }
 
-impl Taken {
+impl Occupancy {
     /// Closes the longest-idle connection. Returns false if none has been idle for at least `min_idle`.
-    fn close_longest_idle(&mut self, least: Duration) -> bool {
+    fn close_longest_idle(&mut self, min_idle: Duration) -> bool {
         // The best candidate so far stays locked, so that it cannot become busy before it is closed.
-        let idle = self.connections.iter().filter_map(|(number, connection)| {
+        let candidates = self.connections.iter().filter_map(|(id, connection)| {
             let activity = unpoisoned(connection.activity.lock());
             let Activity::Idle(order, since) = *activity else { return None };
-            let may_go = connection.unanswered.load(Ordering::Acquire) == 0 && since.elapsed() >= least;
-            may_go.then_some((order, *number, activity))
+            let evictable = connection.unanswered.load(Ordering::Acquire) == 0 && since.elapsed() >= min_idle;
+            evictable.then_some((order, *id, activity))
         });
-        let longest = idle.min_by_key(|(order, ..)| *order).map(|(_, number, mut activity)| {
+        let longest = candidates.min_by_key(|(order, ..)| *order).map(|(_, id, mut activity)| {
             *activity = Activity::Closed;
-            number
+            id
         });
-        let Some(gone) = longest.and_then(|number| self.connections.remove(&number)) else { return false };
+        let Some(evicted) = longest.and_then(|id| self.connections.remove(&id)) else { return false };
         // The connection's thread will read EOF and exit.
-        let _ = gone.stream.shutdown(Shutdown::Both);
+        let _ = evicted.stream.shutdown(Shutdown::Both);
         true
     }
 }
 
 impl Slot {
     /// Marks the connection as waiting for its client, which allows it to be evicted.
-    pub fn idle(&self) {
-        self.set(Activity::Idle(self.slots.next(), Instant::now()));
+    pub fn mark_idle(&self) {
+        self.set(Activity::Idle(self.slots.next_sequence(), Instant::now()));
     }
 
     /// Marks the connection as handling a request. Returns false if it has already been evicted and closed.
     #[must_use]
-    pub fn busy(&self) -> bool {
+    pub fn mark_busy(&self) -> bool {
         self.set(Activity::Busy)
     }
 
@@ -172,8 +183,8 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.slots.lock().connections.remove(&self.number);
-        self.slots.given_back.notify_one();
+        self.slots.lock().connections.remove(&self.id);
+        self.slots.released.notify_one();
     }
 }
 
@@ -184,26 +195,26 @@ mod tests {
     use std::net::TcpListener;
 
     /// Opens `count` connections, and returns their server ends and client ends.
-    fn accepted(count: usize) -> io::Result<(Vec<Arc<TcpStream>>, Vec<TcpStream>)> {
+    fn connect_pairs(count: usize) -> io::Result<(Vec<Arc<TcpStream>>, Vec<TcpStream>)> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let accept = || Ok((TcpStream::connect(listener.local_addr()?)?, Arc::new(listener.accept()?.0)));
         let pairs = (0..count).map(|_| accept()).collect::<io::Result<Vec<_>>>()?;
-        let (callers, streams) = pairs.into_iter().unzip();
-        Ok((streams, callers))
+        let (clients, streams) = pairs.into_iter().unzip();
+        Ok((streams, clients))
     }
 
     #[test]
-    fn the_longest_idle_one_gives_way_and_no_busy_one_does() -> io::Result<()> {
-        let (streams, mut callers) = accepted(5)?;
+    fn evicts_the_longest_idle_connection_but_never_a_busy_one() -> io::Result<()> {
+        let (streams, mut clients) = connect_pairs(5)?;
         let slots = Slots::new(3);
         let held: Vec<_> = streams[..3].iter().filter_map(|stream| slots.take(stream)).collect();
-        assert!(held[0].busy() && held[1].busy() && held[2].busy());
+        assert!(held[0].mark_busy() && held[1].mark_busy() && held[2].mark_busy());
         assert!(slots.take(&streams[3]).is_none(), "all are busy");
-        held[2].idle();
-        held[0].idle();
+        held[2].mark_idle();
+        held[0].mark_idle();
         let fourth = slots.take(&streams[3]);
-        assert!(fourth.as_ref().is_some_and(Slot::busy) && !held[2].busy(), "2 was idle before 0");
-        assert_eq!(callers[2].read(&mut [0])?, 0, "its client sees the end");
+        assert!(fourth.as_ref().is_some_and(Slot::mark_busy) && !held[2].mark_busy(), "2 was idle before 0");
+        assert_eq!(clients[2].read(&mut [0])?, 0, "its client sees the end");
         drop(held);
         assert_eq!(slots.taken(), 1, "a slot that was given away is not given back twice");
         drop(fourth);
@@ -211,30 +222,36 @@ mod tests {
         Ok(())
     }
     #[test]
-    fn in_a_crowd_one_waits_for_a_place_and_nobody_is_cut_off_at_the_door() -> io::Result<()> {
-        let (streams, _callers) = accepted(4)?;
+    fn take_soon_waits_for_a_slot_and_spares_new_connections() -> io::Result<()> {
+        let (streams, _clients) = connect_pairs(4)?;
         let slots = Slots::new(2);
-        let first = slots.take_soon(&streams[0], FRESH * 20).ok_or(io::ErrorKind::Other)?;
-        let second = slots.take_soon(&streams[1], FRESH * 20).ok_or(io::ErrorKind::Other)?;
-        assert!(first.busy());
+        let first = slots.take_soon(&streams[0], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        let second = slots.take_soon(&streams[1], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        assert!(first.mark_busy());
         std::thread::scope(|threads| {
-            let waiting = threads.spawn(|| slots.take_soon(&streams[2], FRESH * 20));
+            let waiting = threads.spawn(|| slots.take_soon(&streams[2], MIN_IDLE * 20));
             // The second connection has sent nothing yet, but is too new to be evicted.
-            std::thread::sleep(FRESH / 4);
-            assert!(second.busy() && !waiting.is_finished());
+            std::thread::sleep(MIN_IDLE / 4);
+            assert!(second.mark_busy() && !waiting.is_finished());
             drop(first);
-            assert!(waiting.join().is_ok_and(|third| third.is_some_and(|third| third.busy())), "the first has gone");
+            assert!(
+                waiting.join().is_ok_and(|third| third.is_some_and(|third| third.mark_busy())),
+                "the first has gone"
+            );
         });
-        let third = slots.take_soon(&streams[2], FRESH * 20).ok_or(io::ErrorKind::Other)?;
-        assert!(third.busy());
-        assert!(slots.take_soon(&streams[3], FRESH).is_none(), "both are busy and stay so");
-        let begun = Instant::now();
+        let third = slots.take_soon(&streams[2], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        assert!(third.mark_busy());
+        assert!(slots.take_soon(&streams[3], MIN_IDLE).is_none(), "both are busy and stay so");
+        let start = Instant::now();
         assert!(
-            slots.take_soon(&streams[3], FRESH).is_none() && begun.elapsed() < FRESH,
+            slots.take_soon(&streams[3], MIN_IDLE).is_none() && start.elapsed() < MIN_IDLE,
             "nobody waits twice for that"
         );
-        second.idle();
-        assert!(slots.take_soon(&streams[3], FRESH * 20).is_some() && !second.busy(), "in the end an idle one goes");
+        second.mark_idle();
+        assert!(
+            slots.take_soon(&streams[3], MIN_IDLE * 20).is_some() && !second.mark_busy(),
+            "in the end an idle one goes"
+        );
         Ok(())
     }
 }

@@ -97,51 +97,51 @@ impl NodeStatus {
     /// Returns true if the node reports that its log conflicts with the leader's.
     #[doc(hidden)]
     pub fn has_conflicting_log(&self) -> bool {
-        self.lists_itself_as(Distrust::OtherCluster.name())
+        self.distrusts_itself_for(Distrust::OtherCluster.name())
     }
 
     /// Returns true if the node reports that it is waiting for a committed entry that it has lost.
     #[doc(hidden)]
     pub fn has_missing_entry(&self) -> bool {
-        self.lists_itself_as(MISSING_ENTRY)
+        self.distrusts_itself_for(MISSING_ENTRY)
     }
 
-    fn lists_itself_as(&self, word: &str) -> bool {
-        self.untrusted.iter().flatten().any(|(node, why)| *node == self.node && why == word)
+    fn distrusts_itself_for(&self, expected: &str) -> bool {
+        self.untrusted.iter().flatten().any(|(node, reason)| *node == self.node && reason == expected)
     }
 }
 
 values! {
     Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
         |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),
-        |word| list(word, |node, words| Some((node, words.next()? == "up")));
+        |word| parse_list(word, |node, words| Some((node, words.next()? == "up")));
     Vec<(NodeId, Index, Index)>: "node_2:NEXT:MATCH,… or none",
         |out, progress| push_list(out, progress, |(node, next, matched)| format!("{node}:{next}:{matched}")),
-        |word| list(word, |node, words| Some((node, number(words.next()?)?, number(words.next()?)?)));
+        |word| parse_list(word, |node, words| Some((node, number(words.next()?)?, number(words.next()?)?)));
     Vec<(NodeId, String)>: "node_3:other-disk,… or none",
         |out, untrusted| push_list(out, untrusted, |(node, why)| format!("{node}:{why}")),
-        |word| list(word, |node, words| Some((node, words.next()?.to_owned())));
+        |word| parse_list(word, |node, words| Some((node, words.next()?.to_owned())));
     Duration: "seconds like 12.3",
         |out, time| out.push_str(&format!("{}.{}", time.as_secs(), time.subsec_millis() / 100)),
-        |word| decimal(word, 1);
+        |word| parse_seconds(word, 1);
     // The time since an event.
     Option<Duration>: "seconds like 0.012, or never",
         |out, time| {
             let words = time.map(|time| format!("{}.{:03}", time.as_secs(), time.subsec_millis()));
             out.push_str(words.as_deref().unwrap_or("never"));
         },
-        |word| if word == "never" { Some(None) } else { decimal(word, 3).map(Some) };
+        |word| if word == "never" { Some(None) } else { parse_seconds(word, 3).map(Some) };
 }
 
 /// Appends a comma-separated list, or `none` if it is empty.
-fn push_list<T>(out: &mut String, items: &[T], text: impl Fn(&T) -> String) {
-    let items: Vec<String> = items.iter().map(text).collect();
+fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> String) {
+    let items: Vec<String> = items.iter().map(format_item).collect();
     out.push_str(&if items.is_empty() { "none".to_owned() } else { items.join(",") });
 }
 
 /// Parses a list written by [`push_list`]. `item` parses the colon-separated parts after each node id. It may ignore
 /// trailing parts, which a newer version may add.
-fn list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
+fn parse_list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
     let item = |part: &str| {
         let mut words = part.split(':');
         item(node_id(words.next()?)?, &mut words)
@@ -154,9 +154,9 @@ fn list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> 
 }
 
 /// Parses a number of seconds with exactly `digits` decimal places.
-fn decimal(text: &str, digits: usize) -> Option<Duration> {
+fn parse_seconds(text: &str, digits: usize) -> Option<Duration> {
     let (seconds, fraction) = text.split_once('.')?;
-    let strict = fraction.len() == digits && fraction.bytes().all(|byte| byte.is_ascii_digit());
-    let millis = format!("{fraction:0<3}").parse().ok().filter(|_| strict)?;
+    let is_valid = fraction.len() == digits && fraction.bytes().all(|byte| byte.is_ascii_digit());
+    let millis = format!("{fraction:0<3}").parse().ok().filter(|_| is_valid)?;
     Some(Duration::from_secs(number(seconds)?) + Duration::from_millis(millis))
 }

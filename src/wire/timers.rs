@@ -6,13 +6,13 @@ use std::time::Duration;
 use crate::text::number;
 
 pub const REQUEST: &str = "timers";
-const ANSWER: &str = "timers election-timeout-ms=";
+const RESPONSE_PREFIX: &str = "timers election-timeout-ms=";
 
-pub(crate) fn answer((low, high): (Duration, Duration)) -> String {
-    format!("{ANSWER}{}-{}\n", low.as_millis(), high.as_millis())
+pub(crate) fn response((low, high): (Duration, Duration)) -> String {
+    format!("{RESPONSE_PREFIX}{}-{}\n", low.as_millis(), high.as_millis())
 }
 
 /// Parses a `timers` response, and returns the minimum election timeout.
-pub fn election_timeout(answer: &str) -> Option<Duration> {
-    number(answer.strip_prefix(ANSWER)?.split_once('-')?.0).map(Duration::from_millis)
+pub fn election_timeout(response: &str) -> Option<Duration> {
+    number(response.strip_prefix(RESPONSE_PREFIX)?.split_once('-')?.0).map(Duration::from_millis)
 }

@@ -111,7 +111,7 @@ fn bad_lines_are_refused_by_the_leader_and_by_a_follower() {
 }
 
 /// Slowly, and never a newline: bytes arrive all the time. (A message of a peer may take a minute: a test of
-/// `node::callers::patient` has that.)
+/// `node::connections::deadline_reader` has that.)
 #[test]
 #[ignore = "long"]
 fn lines_that_never_end() {

@@ -147,7 +147,7 @@ fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
     }
 }
 
-/// Nobody reads at first. Without ranges, these strings would exceed `LINES_FOR_BUSY`, and clients would get `busy`.
+/// Nobody reads at first. Without ranges, these strings would exceed `LOG_BUSY_THRESHOLD`, and clients would get `busy`.
 #[test]
 #[ignore = "long"]
 fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> {

@@ -66,7 +66,7 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
     browser.run("document.querySelector('[data-node=\"1\"]').dispatchEvent(new Event('click'))");
     browser.wait("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
 
-    let offer = Json::read(&native("#", "")).unwrap();
+    let offer = Json::parse(&native("#", "")).unwrap();
     let text = |story: &Json| match member(story, "text") {
         Some(Json::String(text)) => text,
         _ => panic!("{story}"),

@@ -18,22 +18,26 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
         "current_term voted_for log commit_index links state trust",
-        "config now leader_commit last_applied output snapshot incoming broken saved_commit contradiction \
-         last_contact appends window ready",
+        "config now leader_commit last_applied output snapshot incoming_snapshot discarded_snapshot \
+         saved_commit diverged_at last_contact append_rate window ready",
     ),
     // What waits is for clients alone.
-    ("Leader", "progress round", "waiting waiting_bytes owes_heartbeat asks reads"),
+    ("Leader", "progress round", "pending_writes pending_bytes heartbeat_due starts_round pending_reads"),
     (
         "Progress",
-        "match_index acknowledged acknowledged_in next_index commit_sent mode",
-        "last_ack round transfer receiving flow",
+        "match_index acknowledged acknowledged_round next_index commit_sent mode",
+        "last_contact round transfer is_receiving flow",
     ),
     ("Follower", "leader", ""),
-    ("Tally", "ballots", "began"),
-    ("Log", "entries", "base base_sum sums disks recovered durable pending last_batch last_vital"),
-    ("Trust", "identity last_hello strangers", "own rules refused_by"),
+    ("Tally", "ballots", "started_at"),
+    (
+        "Log",
+        "entries",
+        "base base_checksum checksums disk_entries recovered durable pending last_batch last_metadata_batch",
+    ),
+    ("Trust", "identity last_hello untrusted", "local rules refused_by"),
     // Stories are too short to fill it.
-    ("Flow", "", "inflight inflight_bytes portion_bytes"),
+    ("Flow", "", "inflight inflight_bytes batch_limit"),
 ];
 
 impl Raft {
@@ -46,7 +50,7 @@ impl Raft {
     /// old.
     pub(crate) fn is_new_round(&self, term: Term, peer: NodeId, round: u64) -> bool {
         match &self.state {
-            State::Leader(leader) if self.current_term == term => round > leader.progress[&peer].acknowledged_in,
+            State::Leader(leader) if self.current_term == term => round > leader.progress[&peer].acknowledged_round,
             _ => false,
         }
     }
@@ -58,8 +62,8 @@ impl Raft {
         let open = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
         mix.add(names.set(open.map(|(peer, _)| peer)) << 8 | names.set(self.links.keys()));
         let (trust, peers) = (&self.trust, self.peers());
-        let trusted = names.set(peers.iter().filter(|peer| trust.met(**peer).is_some()));
-        let known = names.set(peers.iter().filter(|peer| trust.answers_are_for(**peer).is_some()));
+        let trusted = names.set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
+        let known = names.set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
         mix.add(names.identity(trust.identity()) << 16 | trusted << 8 | known);
         match &self.state {
             State::Follower { leader } => mix.add(1 << 60 | names.maybe(*leader)),
@@ -74,10 +78,10 @@ impl Raft {
                 let all = leader.progress.iter().map(|(peer, progress)| {
                     let mut one = Mix::new();
                     one.add(names.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
-                    let is_new = u64::from(leader.round > progress.acknowledged_in);
+                    let is_new = u64::from(leader.round > progress.acknowledged_round);
                     one.add(progress.acknowledged << 40 | is_new << 20 | progress.commit_sent);
                     one.add(match progress.mode {
-                        Mode::Probe { asked } => u64::from(asked),
+                        Mode::Probe { in_flight: asked } => u64::from(asked),
                         Mode::Pipeline => 2,
                         Mode::Snapshot { .. } => unreachable!("a snapshot in a search"),
                     });

@@ -113,9 +113,9 @@ fn the_search_moves_and_judges_as_a_story_does() {
         let (mut events, mut seen) = (Vec::new(), BTreeSet::new());
         for _ in 0..60 {
             let id = NodeId(1 + random.below(3));
-            let arrives = !cluster.under_way.is_empty() && random.below(3) > 0;
+            let arrives = !cluster.in_flight.is_empty() && random.below(3) > 0;
             if arrives {
-                let sent = cluster.under_way.remove(random.below(cluster.under_way.len() as u64) as usize);
+                let sent = cluster.in_flight.remove(random.below(cluster.in_flight.len() as u64) as usize);
                 let message = peer::decode(&sent.line).unwrap();
                 let is_it = |other: &Arc<Envelope>| {
                     (other.link, other.hello, &other.message) == (sent.link, sent.hello, &message)
@@ -124,7 +124,7 @@ fn the_search_moves_and_judges_as_a_story_does() {
                 situation.make(Move::Arrives(place));
                 let place = situation.under_way.iter().position(is_it).expect("it may arrive again");
                 situation.under_way.remove(place);
-                cluster.arrive(sent).unwrap();
+                cluster.deliver(sent).unwrap();
             } else if cluster.raft(id).is_none() {
                 situation.make(Move::Restart(id));
                 cluster.restart(id).unwrap();
@@ -144,7 +144,7 @@ fn the_search_moves_and_judges_as_a_story_does() {
             seen.extend(history.look(&situation));
             for promise in promises {
                 // After a contradiction the judge knows less than there is: so it may miss one, but never sees more.
-                let found = judge::broken(promise, events.iter().enumerate());
+                let found = judge::first_violation(promise, events.iter().enumerate());
                 assert!(found.is_none() || seen.contains(&promise), "{promise}: {found:?}");
                 broken += usize::from(found.is_some());
             }

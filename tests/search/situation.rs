@@ -72,7 +72,7 @@ impl Situation {
             disk: node.synced.clone(),
             alike: OnceCell::new(),
         };
-        let sent = cluster.under_way.iter().map(|sent| Envelope {
+        let sent = cluster.in_flight.iter().map(|sent| Envelope {
             link: sent.link,
             hello: sent.hello,
             message: peer::decode(&sent.line).expect("a node has written it"),

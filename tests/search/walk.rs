@@ -66,7 +66,7 @@ impl Sought {
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
             let (_, claim) = goal.split_once("see ").ok_or("a goal sees something")?;
             if let Some(promise) = claim.strip_prefix("judge: ") {
-                return judge::promise(promise).map(Sought::Break);
+                return judge::property(promise).map(Sought::Break);
             }
             let each: Vec<String> = match claim.strip_prefix("*: ") {
                 Some(words) => members.all().iter().map(|id| format!("{id}: {words}")).collect(),

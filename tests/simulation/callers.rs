@@ -331,7 +331,7 @@ impl World {
             self.push(socket.delay, Happening::Call(Call::Failed { socket, why: Why::Closed }));
             return Ok(());
         }
-        let (request, to) = match node.requests.take(request, To::Caller(socket, number), now) {
+        let (request, to) = match node.requests.submit(request, To::Caller(socket, number), now) {
             Asked::Algorithm(input) => {
                 // TCP loses nothing.
                 node.inbox.push(input);

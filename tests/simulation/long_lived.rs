@@ -184,7 +184,7 @@ impl World {
     pub fn program_asks(&mut self, at: usize) {
         let (caller, count) = (&mut self.callers[at], pick(&mut self.random, &[1, 1, 8, WINDOW as u64]));
         if caller.route.whom == Whom::Anybody && chance(&mut self.random, 200) {
-            caller.route.look_for_news();
+            caller.route.prefer_freshest();
         }
         caller.begin(self.now);
         let Some(program) = &mut caller.program else { return };
@@ -232,10 +232,10 @@ impl World {
                 (input.done, program.printed) = (input.done + 1, Some((id, text)));
             }
             (Task::Append(input, changes), Done::Change(changes::Outcome::SessionExpired(_, why))) => {
-                if is_lost && !changes.has_lost() && !input.is_independent && program.printed.is_some() {
+                if is_lost && !changes.has_lost_writes() && !input.is_independent && program.printed.is_some() {
                     return fail("skips nothing", format!("caller {at} has lost a line, and only says: {why}"));
                 }
-                if changes.has_lost() && !is_lost {
+                if changes.has_lost_writes() && !is_lost {
                     return fail("no false alarm", format!("caller {at} says: {why}"));
                 }
                 self.starts_any(at);

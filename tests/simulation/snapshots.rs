@@ -61,8 +61,8 @@ impl World {
         let disk = &self.disks[n];
         let files = LogFiles { grown_bytes: disk.grown_bytes(), limit: self.profile.snapshot_bytes };
         let due = match self.profile.seals_at_any_time {
-            true => raft.may_seal().filter(|_| !raft.is_sending_snapshot()),
-            false => raft.seal_due(&files),
+            true => raft.compactable_index().filter(|_| !raft.is_sending_snapshot()),
+            false => raft.snapshot_due(&files),
         };
         let Some(through) = due.filter(|_| node.snapshots.job.is_none()) else { return Ok(()) };
         let (id, sum, opening) = (raft.log().id(through), raft.log().sum(through), raft.opening(through));
@@ -173,7 +173,7 @@ impl World {
                     match snapshot::read(&mut text.as_bytes()) {
                         Ok((found, store)) if found == meta => {
                             let Some(raft) = &node.raft else { return Ok(()) };
-                            let goes_on = store.goes_on_from(&node.store, raft.committed_after(node.applied));
+                            let goes_on = store.descends_from(&node.store, raft.committed_after(node.applied));
                             let identity = store.identity().clone();
                             node.snapshots.stored = Some((meta, text.into(), store));
                             Input::SnapshotStored { meta, identity, goes_on }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Buckets for each power of two. The upper end of a bucket is 2.2 % above its lower end.
-const STEPS: u32 = 32;
+const BUCKETS_PER_DOUBLING: u32 = 32;
 /// The longest bar of the drawing, in characters.
-const BAR: u64 = 40;
+const MAX_BAR_WIDTH: u64 = 40;
 
 #[derive(Clone, Default)]
 pub struct Histogram {
@@ -34,27 +34,30 @@ impl Histogram {
 
     /// The latency that `per_mille` of 1,000 operations do not exceed; at most 3 % too large.
     pub fn percentile(&self, per_mille: u64) -> Duration {
-        let mut left = (self.count() * per_mille).div_ceil(1000).max(1);
+        let mut remaining = (self.count() * per_mille).div_ceil(1000).max(1);
         let last = self.buckets.iter().find(|(_, count)| {
-            left = left.saturating_sub(**count);
-            left == 0
+            remaining = remaining.saturating_sub(**count);
+            remaining == 0
         });
-        last.map_or(self.max, |(bucket, _)| upper_end(*bucket).min(self.max))
+        last.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
     }
 
     /// A bar for each power of two from the shortest latency to the longest.
     pub fn draw(&self) -> String {
         let mut powers: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
-            *powers.entry(bucket.div_ceil(STEPS)).or_default() += count;
+            *powers.entry(bucket.div_ceil(BUCKETS_PER_DOUBLING)).or_default() += count;
         }
-        let most = powers.values().copied().max().unwrap_or(1);
+        let max_count = powers.values().copied().max().unwrap_or(1);
         let (first, last) = (powers.keys().next(), powers.keys().last());
         let mut text = String::new();
         for power in first.copied().unwrap_or(0)..=last.copied().unwrap_or(0) {
             let count = powers.get(&power).copied().unwrap_or(0);
-            let bar = "█".repeat((count * BAR).div_ceil(most) as usize);
-            text.push_str(&format!("  ≤ {:>10}  {count:>9}  {bar}\n", milliseconds(upper_end(power * STEPS))));
+            let bar = "█".repeat((count * MAX_BAR_WIDTH).div_ceil(max_count) as usize);
+            text.push_str(&format!(
+                "  ≤ {:>10}  {count:>9}  {bar}\n",
+                format_millis(upper_bound(power * BUCKETS_PER_DOUBLING))
+            ));
         }
         text
     }
@@ -63,15 +66,15 @@ impl Histogram {
 /// The first bucket whose upper end is not below this latency.
 fn bucket_of(latency: Duration) -> u32 {
     let micros = latency.as_micros().max(1) as f64;
-    (micros.log2() * f64::from(STEPS)).ceil() as u32
+    (micros.log2() * f64::from(BUCKETS_PER_DOUBLING)).ceil() as u32
 }
 
-fn upper_end(bucket: u32) -> Duration {
-    Duration::from_secs_f64((f64::from(bucket) / f64::from(STEPS)).exp2() / 1e6)
+fn upper_bound(bucket: u32) -> Duration {
+    Duration::from_secs_f64((f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING)).exp2() / 1e6)
 }
 
 /// `0.42 ms`.
-pub fn milliseconds(time: Duration) -> String {
+pub fn format_millis(time: Duration) -> String {
     let millis = time.as_secs_f64() * 1000.0;
     match millis {
         ..10.0 => format!("{millis:.2} ms"),
@@ -86,20 +89,20 @@ mod tests {
 
     #[test]
     fn every_latency_is_in_its_bucket() {
-        let mut before = 0;
+        let mut previous = 0;
         for micros in (1..5000).chain((5000..10_000_000).step_by(977)) {
             let latency = Duration::from_micros(micros);
             let bucket = bucket_of(latency);
-            assert!(bucket >= before, "{micros} in bucket {bucket}");
-            let end = upper_end(bucket);
+            assert!(bucket >= previous, "{micros} in bucket {bucket}");
+            let end = upper_bound(bucket);
             assert!(latency <= end && end <= latency * 33 / 32, "{micros} in bucket {bucket}, up to {end:?}");
-            before = bucket;
+            previous = bucket;
         }
         assert_eq!(bucket_of(Duration::ZERO), bucket_of(Duration::from_micros(1)));
     }
 
     #[test]
-    fn percentiles_are_those_of_the_sorted_list() {
+    fn percentiles_match_the_sorted_samples() {
         let (mut one, mut two) = (Histogram::default(), Histogram::default());
         for micros in 1..=1000 {
             let half = if micros % 2 == 0 { &mut one } else { &mut two };
@@ -107,9 +110,9 @@ mod tests {
         }
         one.merge(&two);
         assert_eq!((one.count(), one.max), (1000, Duration::from_micros(1000)));
-        for (per_mille, right) in [(1, 1), (500, 500), (990, 990), (1000, 1000)] {
+        for (per_mille, expected) in [(1, 1), (500, 500), (990, 990), (1000, 1000)] {
             let found = one.percentile(per_mille).as_micros() as u64;
-            assert!((right..=right + right / 32).contains(&found), "{per_mille} of 1000: {found} µs");
+            assert!((expected..=expected + expected / 32).contains(&found), "{per_mille} of 1000: {found} µs");
         }
         assert_eq!(Histogram::default().percentile(500), Duration::ZERO);
         assert!(one.draw().contains(" 0.06 ms "), "{}", one.draw());

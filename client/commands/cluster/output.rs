@@ -11,8 +11,8 @@ use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
 use crate::commands::watch::LiveRows;
-use crate::reach::feed::WatchedLine;
-use crate::reach::throttle::{self, Throttle};
+use crate::net::feed::WatchedLine;
+use crate::net::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
@@ -20,7 +20,7 @@ use crate::terminal::{palette, width};
 pub struct ClusterOutput {
     /// The whole lines since the last [`ClusterOutput::flush`].
     lines: String,
-    to: Destination,
+    destination: Destination,
 }
 
 enum Destination {
@@ -39,16 +39,19 @@ enum Destination {
 impl ClusterOutput {
     /// On a terminal `footer` stays in the last row.
     pub fn new(colors: bool, footer: String) -> ClusterOutput {
-        let mut output = ClusterOutput { lines: String::new(), to: Destination::Stdout { colors } };
-        if width::is_seen() {
+        let mut output = ClusterOutput { lines: String::new(), destination: Destination::Stdout { colors } };
+        if width::is_interactive() {
             let path = log_path();
             match File::create_new(&path) {
                 Ok(file) => {
                     let rows = Box::new(LiveRows::new(colors, Some(footer)));
-                    output.to = Destination::Terminal { rows, throttle: Throttle::default(), path, file: Some(file) };
+                    output.destination =
+                        Destination::Terminal { rows, throttle: Throttle::default(), path, file: Some(file) };
                 }
-                Err(error) => output
-                    .say(&format!("cannot create {}: {error}; showing the full log output instead", path.display())),
+                Err(error) => output.push_message(&format!(
+                    "cannot create {}: {error}; showing the full log output instead",
+                    path.display()
+                )),
             }
         }
         output
@@ -56,59 +59,63 @@ impl ClusterOutput {
 
     /// The file with the whole lines, if standard output does not get them.
     pub fn log_file(&self) -> Option<&PathBuf> {
-        if let Destination::Terminal { path, .. } = &self.to { Some(path) } else { None }
+        if let Destination::Terminal { path, .. } = &self.destination { Some(path) } else { None }
     }
 
     pub fn push(&mut self, mut lines: Vec<(NodeId, Arc<WatchedLine>)>) {
-        let colors = matches!(self.to, Destination::Stdout { colors: true });
+        let colors = matches!(self.destination, Destination::Stdout { colors: true });
         for (node, line) in &lines {
             let name = format!("{node}  |");
             self.lines.push_str(&if colors { palette::paint(*node, &name) } else { name });
             self.lines.push(' ');
-            line.push(&mut self.lines, colors);
+            line.write_to(&mut self.lines, colors);
         }
-        let Destination::Terminal { rows, throttle, .. } = &mut self.to else { return };
+        let Destination::Terminal { rows, throttle, .. } = &mut self.destination else { return };
         if let count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.event()) {
-            rows.say(&throttle::skipped(count));
+            rows.push_message(&throttle::skipped_notice(count));
         }
         for (node, line) in lines {
-            if line.event().is_some() { rows.push(&line) } else { rows.say(&format!("{node}: {}", line.text())) }
+            if line.event().is_some() {
+                rows.push(&line)
+            } else {
+                rows.push_message(&format!("{node}: {}", line.text()))
+            }
         }
     }
 
     /// A message of this program, of one line or several.
-    pub fn say(&mut self, message: &str) {
+    pub fn push_message(&mut self, message: &str) {
         for line in message.lines() {
             self.lines.push_str(&format!("client  | {line}\n"));
-            if let Destination::Terminal { rows, .. } = &mut self.to {
-                rows.say(line);
+            if let Destination::Terminal { rows, .. } = &mut self.destination {
+                rows.push_message(line);
             }
         }
     }
 
     /// The terminal has echoed a line that the user typed.
-    pub fn typed(&mut self) {
-        if let Destination::Terminal { rows, .. } = &mut self.to {
-            rows.keep_above_input();
+    pub fn handle_typed_line(&mut self) {
+        if let Destination::Terminal { rows, .. } = &mut self.destination {
+            rows.handle_typed_line();
         }
     }
 
     pub fn flush(&mut self) -> Result<(), Failure> {
         let lines = std::mem::take(&mut self.lines);
-        let Destination::Terminal { rows, throttle, path, file } = &mut self.to else { return print(&lines) };
+        let Destination::Terminal { rows, throttle, path, file } = &mut self.destination else { return print(&lines) };
         if lines.is_empty() {
             return Ok(());
         }
         if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(lines.as_bytes())) {
-            rows.say(&format!("cannot write to {}: {error}; later lines are not saved", path.display()));
+            rows.push_message(&format!("cannot write to {}: {error}; later lines are not saved", path.display()));
             *file = None;
         }
-        throttle.print(&rows.write(Screen::now())).map(drop)
+        throttle.print(&rows.render(Screen::current())).map(drop)
     }
 }
 
 /// The file stays after the program has ended, so that `client verify` can read it.
 fn log_path() -> PathBuf {
-    let folder = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
-    folder.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))
+    let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
+    directory.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))
 }

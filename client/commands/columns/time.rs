@@ -9,33 +9,33 @@ use crate::terminal::output::Failure;
 
 /// The value of `--from` or `--to`.
 #[derive(Clone, Copy)]
-pub struct Limit {
+pub struct TimeBound {
     /// The day of the log, from 1. `None`: the first day on which the time fits.
     day: Option<u32>,
     of_day: Duration,
 }
 
-/// Reads a time of day, with a day before it or without: `2/12:00`. `name` is the flag, for the error.
-pub fn read(name: &str, given: &str) -> Result<Limit, Failure> {
-    let limit = match given.split_once('/') {
-        None => time_of_day(given).map(|of_day| Limit { day: None, of_day }),
+/// Reads a time of day, with a day before it or without: `2/12:00`. `flag` is the flag, for the error.
+pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
+    let bound = match text.split_once('/') {
+        None => parse_time_of_day(text).map(|of_day| TimeBound { day: None, of_day }),
         Some((day, time)) => {
             let day = day.parse().ok().filter(|day| *day > 0);
-            day.zip(time_of_day(time)).map(|(day, of_day)| Limit { day: Some(day), of_day })
+            day.zip(parse_time_of_day(time)).map(|(day, of_day)| TimeBound { day: Some(day), of_day })
         }
     };
-    limit.ok_or_else(|| {
+    bound.ok_or_else(|| {
         let expected = "a time of day like 12:00:07 or 12:00:07.416, or 2/12:00 for the second day of the log";
-        Failure::Usage(format!("{name}: expected {expected}, got {given:?}"))
+        Failure::Usage(format!("{flag}: expected {expected}, got {text:?}"))
     })
 }
 
 /// Reads `12:00`, `12:00:07` or `12:00:07.416`.
-fn time_of_day(given: &str) -> Option<Duration> {
-    let (clock, fraction) = given.split_once('.').unwrap_or((given, ""));
+fn parse_time_of_day(text: &str) -> Option<Duration> {
+    let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
     let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
     let mut parts: Vec<String> = clock.split(':').map(two_digits).collect();
-    if parts.len() == 2 && clock == given {
+    if parts.len() == 2 && clock == text {
         parts.push("00".to_string());
     }
     let full = format!("{}.{fraction:0<3}", parts.join(":"));
@@ -43,7 +43,7 @@ fn time_of_day(given: &str) -> Option<Duration> {
 }
 
 /// A time as `--from` takes it, in a log that begins at `start`. Later days have their number.
-pub fn written(at: Duration, start: Duration) -> String {
+pub fn format_with_day(at: Duration, start: Duration) -> String {
     match day(at).saturating_sub(day(start)) {
         0 => TimeOfDay(at).to_string(),
         later => format!("{}/{}", later + 1, TimeOfDay(at)),
@@ -56,14 +56,19 @@ pub fn day(at: Duration) -> u64 {
 }
 
 /// The moment of a limit in a log from `start` to `end`. Without a day it is the first one with this time of day
-/// between `least` and `end`; if there is none, the one that is nearest to the log.
-pub fn moment(Limit { day: nth, of_day }: Limit, least: Duration, start: Duration, end: Duration) -> Duration {
-    let on = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + of_day;
-    if let Some(nth) = nth {
-        return on(day(start) + u64::from(nth) - 1);
+/// between `earliest` and `end`; if there is none, the one that is nearest to the log.
+pub fn resolve(
+    TimeBound { day: day_number, of_day }: TimeBound,
+    earliest: Duration,
+    start: Duration,
+    end: Duration,
+) -> Duration {
+    let on_day = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + of_day;
+    if let Some(day_number) = day_number {
+        return on_day(day(start) + u64::from(day_number) - 1);
     }
-    let mut days = (day(start).saturating_sub(1)..=day(end) + 1).map(on);
-    let inside = days.clone().find(|at| (least..=end).contains(at));
+    let mut days = (day(start).saturating_sub(1)..=day(end) + 1).map(on_day);
+    let inside = days.clone().find(|at| (earliest..=end).contains(at));
     let distance = |at: &Duration| start.saturating_sub(*at).max(at.saturating_sub(end));
     inside.or_else(|| days.by_ref().min_by_key(distance)).unwrap_or(of_day)
 }

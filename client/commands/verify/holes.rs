@@ -6,14 +6,14 @@ use raft_lab::verify::logs::{Hole, Logs};
 const MAX_HOLES: usize = 5;
 
 /// The nodes without any line, if there are such.
-pub fn silent(logs: &Logs) -> Option<String> {
+pub fn silent_nodes(logs: &Logs) -> Option<String> {
     let nodes: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
     Some(nodes.join(", ")).filter(|nodes| !nodes.is_empty())
 }
 
 /// The first holes, and how many more there are.
-pub fn first(logs: &Logs) -> Vec<String> {
-    let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| words(logs, hole)).collect();
+pub fn summarize(logs: &Logs) -> Vec<String> {
+    let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
     let more = holes.len().saturating_sub(MAX_HOLES);
     if more > 0 {
         holes.truncate(MAX_HOLES);
@@ -23,7 +23,7 @@ pub fn first(logs: &Logs) -> Vec<String> {
 }
 
 /// What is missing or changed, and where. `None`: a kill has cut off this line, so nothing is missing.
-pub fn words(logs: &Logs, hole: &Hole) -> Option<String> {
+pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
     let place = logs.place(hole.place());
     Some(match hole {
         Hole::Missing { node, first, last, .. } if first == last => {

@@ -32,11 +32,11 @@ impl Report {
     }
 
     /// The lines that contradict each other.
-    fn quotes(&mut self, logs: &Logs, broken: &Broken) {
-        if let Some(earlier) = broken.earlier {
+    fn quote_violation(&mut self, logs: &Logs, violation: &Broken) {
+        if let Some(earlier) = violation.earlier {
             self.quote(logs, earlier);
         }
-        self.quote(logs, broken.line);
+        self.quote(logs, violation.line);
     }
 
     /// Adds a line of the logs, indented, with its file and line number.
@@ -48,14 +48,14 @@ impl Report {
 }
 
 /// The whole report.
-pub fn write(logs: &Logs, judgement: &Judgement, answers: &[(&str, Observation)], colors: bool) -> String {
+pub fn format_report(logs: &Logs, judgement: &Judgement, checklist: &[(&str, Observation)], colors: bool) -> String {
     let mut report = Report { text: String::new(), colors };
-    report.line(&header(logs));
+    report.line(&format_header(logs));
     write_holes(&mut report, logs);
     report.line("");
     for property in Property::ALL {
         if let Some(verdict) = judgement.verdicts.get(&property) {
-            judged(&mut report, logs, property, verdict);
+            write_verdict(&mut report, logs, property, verdict);
         }
     }
     if !judgement.holds() {
@@ -65,21 +65,21 @@ pub fn write(logs: &Logs, judgement: &Judgement, answers: &[(&str, Observation)]
     }
     report.line("");
     report.line("The lab's checklist");
-    for (question, answer) in answers {
-        match answer {
-            Observation::Seen { what, lines } => {
-                report.item("seen    ", "32", &format!("{question}: {what}"));
+    for (item_name, observation) in checklist {
+        match observation {
+            Observation::Seen { description: what, lines } => {
+                report.item("seen    ", "32", &format!("{item_name}: {what}"));
                 lines.iter().take(MAX_EVIDENCE).for_each(|number| report.quote(logs, *number));
             }
-            Observation::NotSeen(why) => report.item("not seen", "33", &format!("{question}: {why}")),
+            Observation::NotSeen(reason) => report.item("not seen", "33", &format!("{item_name}: {reason}")),
         }
     }
     report.text
 }
 
 /// Whose logs these are, from when to when.
-fn header(logs: &Logs) -> String {
-    let count = |is: fn(&Event) -> bool| logs.lines.iter().filter(|line| is(&line.event)).count();
+fn format_header(logs: &Logs) -> String {
+    let count = |predicate: fn(&Event) -> bool| logs.lines.iter().filter(|line| predicate(&line.event)).count();
     let starts = count(|event| matches!(event.fact, Fact::Start { .. }));
     let leaders = count(|event| event.role == Role::Leader && matches!(event.fact, Fact::State { .. }));
     let nodes: Vec<String> = logs.nodes().iter().map(NodeId::to_string).collect();
@@ -102,37 +102,37 @@ fn header(logs: &Logs) -> String {
 }
 
 fn write_holes(report: &mut Report, logs: &Logs) {
-    if let Some(nodes) = holes::silent(logs) {
+    if let Some(nodes) = holes::silent_nodes(logs) {
         report.line(&format!("hole  no log output from {nodes}: checked only through the other nodes"));
     }
     if logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster) {
         report.line("hole  no PEER line shows that all nodes were connected: unconnected nodes are checked separately");
     }
-    holes::first(logs).iter().for_each(|hole| report.line(&format!("hole  {hole}")));
+    holes::summarize(logs).iter().for_each(|hole| report.line(&format!("hole  {hole}")));
 }
 
-fn judged(report: &mut Report, logs: &Logs, property: Property, found: &Verdict) {
-    let by = property.judged_by();
-    match found {
-        Verdict::Holds(times) if property == Property::Heartbeats => {
-            report.item("PASS", "32", &format!("{property:<64} {by}: {times}; intervals are not checked"));
+fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
+    let evidence = property.judged_by();
+    match verdict {
+        Verdict::Holds(count) if property == Property::Heartbeats => {
+            report.item("PASS", "32", &format!("{property:<64} {evidence}: {count}; intervals are not checked"));
         }
-        Verdict::Holds(times) => report.item("PASS", "32", &format!("{property:<64} {by}: {times}")),
+        Verdict::Holds(count) => report.item("PASS", "32", &format!("{property:<64} {evidence}: {count}")),
         Verdict::NotSeen => {
-            report.item("----", "2", &format!("{property:<64} not checked: the output has no {by}"));
+            report.item("----", "2", &format!("{property:<64} not checked: the output has no {evidence}"));
         }
-        Verdict::Unjudged(broken) => {
-            let why = format!("inconclusive: {}; one of these lines has no valid mark", broken.why);
-            report.item("----", "33", &format!("{property}: {why}"));
-            report.quotes(logs, broken);
+        Verdict::Unjudged(violation) => {
+            let reason = format!("inconclusive: {}; one of these lines has no valid mark", violation.why);
+            report.item("----", "33", &format!("{property}: {reason}"));
+            report.quote_violation(logs, violation);
         }
-        Verdict::Broken(broken) => {
-            let more = match broken.more {
+        Verdict::Broken(violation) => {
+            let more = match violation.more {
                 0 => String::new(),
                 more => format!(" (and {more} more)"),
             };
-            report.item("FAIL", "31", &format!("{property}: {}{more}", broken.why));
-            report.quotes(logs, broken);
+            report.item("FAIL", "31", &format!("{property}: {}{more}", violation.why));
+            report.quote_violation(logs, violation);
         }
     }
 }

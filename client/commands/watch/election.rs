@@ -3,24 +3,26 @@
 use raft_lab::event::{Event, Fact};
 use raft_lab::types::Role;
 
-use crate::reach::feed::WatchedLine;
+use crate::net::feed::WatchedLine;
 
 /// The index of the line with which the last election begins, with its rounds that had no winner. If the lines have no
 /// election, this is their end. They must be sorted.
 pub fn last_election(lines: &[WatchedLine]) -> usize {
-    let events = || lines.iter().enumerate().filter_map(|(at, line)| Some((at, line.event()?)));
+    let events = || lines.iter().enumerate().filter_map(|(index, line)| Some((index, line.event()?)));
     // The winner may have been restarted since, and has lost its lines then. A voter shows the election, too.
     let votes = events().filter(|(_, event)| is_vote(event));
-    let Some((end, vote)) = votes.max_by_key(|(at, event)| (event.term, std::cmp::Reverse(*at))) else {
+    let Some((vote_index, vote)) = votes.max_by_key(|(index, event)| (event.term, std::cmp::Reverse(*index))) else {
         return lines.len();
     };
-    let sets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
-    let before = events().rfind(|(at, event)| *at < end && event.node == vote.node && sets_timer(event));
-    let (since, term) = before.map_or((0, 0), |(at, event)| (at, event.term));
+    let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
+    let last_reset =
+        events().rfind(|(index, event)| *index < vote_index && event.node == vote.node && resets_timer(event));
+    let (since, term) = last_reset.map_or((0, 0), |(index, event)| (index, event.term));
     // A slow node may still vote in the previous election. A pre-vote is for the term after that of its line.
     let is_later = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
-    let begins = events().find(|(at, event)| (since..end).contains(at) && is_of_election(event) && is_later(event));
-    begins.map_or(end, |(at, _)| at)
+    let first_event = events()
+        .find(|(index, event)| (since..vote_index).contains(index) && is_election_event(event) && is_later(event));
+    first_event.map_or(vote_index, |(index, _)| index)
 }
 
 fn is_pre_vote(event: &Event) -> bool {
@@ -31,7 +33,7 @@ fn is_vote(event: &Event) -> bool {
     matches!(event.fact, Fact::VotedForItself { .. } | Fact::Granted { pre: false, .. })
 }
 
-fn is_of_election(event: &Event) -> bool {
+fn is_election_event(event: &Event) -> bool {
     match &event.fact {
         Fact::State { .. } => event.role != Role::Follower,
         Fact::Term { why, .. } => why.timer_left().is_some(),

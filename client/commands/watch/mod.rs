@@ -5,7 +5,7 @@
 
 mod election;
 mod live_rows;
-mod restarted;
+mod restart_filter;
 mod rows;
 mod story_faults;
 mod uncommitted;
@@ -18,14 +18,14 @@ use std::time::{Duration, Instant};
 use raft_lab::event::{Fact, order};
 use raft_lab::types::NodeId;
 
-use crate::reach::feed::{self, FeedItem, WatchedLine, gather};
-use crate::reach::throttle::{self, Throttle};
-use crate::terminal::options::{Arguments, Command, Needs, Options};
+use crate::net::feed::{self, FeedItem, WatchedLine, receive_batch};
+use crate::net::throttle::{self, Throttle};
+use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, report};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
-use restarted::Restarted;
+use restart_filter::RestartFilter;
 
 pub const COMMAND: Command = Command {
     usage: "watch [OPTIONS]",
@@ -51,59 +51,60 @@ Options:
                     are restarted from now on; COLOR=always adds colours
 ",
     flags: &[("--no-heartbeats", None), ("--restarted", None)],
-    run: Needs::OnNodes(run),
+    run: Action::WithCluster(run),
 };
 
 /// The most lines that wait to be printed. If the output is read more slowly, the lines wait in the sockets, and a node
 /// closes the connection of a client that is too slow.
-const QUEUE: usize = 10_000;
+const QUEUE_CAPACITY: usize = 10_000;
 /// While a node is lost, the lines of the others are held back for at most this many pauses: if it comes back, its
 /// START belongs before them.
-const MOST_PAUSES: usize = 5;
+const MAX_HOLD_BACK_ROUNDS: usize = 5;
 /// How long a terminal waits at the start for the earlier lines of a node that is slow or stopped.
-const EARLIER_PATIENCE: Duration = Duration::from_millis(1500);
+const HISTORY_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A pipe is too slow if printing has taken this long in a row of full batches.
-const SLOW_PIPE: Duration = Duration::from_secs(3);
+const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.no_words("watch")?;
-    let (sender, news) = sync_channel(QUEUE);
-    let mut restarted = arguments.has("--restarted").then(Restarted::default);
+    arguments.expect_no_words("watch")?;
+    let (sender, incoming) = sync_channel(QUEUE_CAPACITY);
+    let mut restart_filter = arguments.has("--restarted").then(RestartFilter::default);
     // A restart is recognized by comparison with a node's earlier lines.
-    feed::watch(options.cluster.members(), restarted.is_some(), &sender)?;
+    feed::watch(options.cluster.members(), restart_filter.is_some(), &sender)?;
     drop(sender);
     // On a terminal the rows are short, for a person. A program gets each line as it came.
-    let colors = if restarted.is_some() { palette::of_nodes() } else { palette::wanted() };
-    let mut rows = (width::is_seen() && restarted.is_none()).then(|| LiveRows::new(colors, None));
-    let mut first = rows.as_mut().map(|rows| from_last_election(&news, options.cluster.size(), rows));
-    let heartbeats = !arguments.has("--no-heartbeats");
-    let (mut lost, mut throttle, mut printing) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
-    while let Some(mut batch) = first.take().or_else(|| gather(&news, Duration::MAX)) {
-        let is_behind = batch.len() >= feed::BATCH;
+    let colors = if restart_filter.is_some() { palette::nodes_use_colors() } else { palette::use_colors() };
+    let mut rows = (width::is_interactive() && restart_filter.is_none()).then(|| LiveRows::new(colors, None));
+    let mut initial_batch = rows.as_mut().map(|rows| from_last_election(&incoming, options.cluster.size(), rows));
+    let show_heartbeats = !arguments.has("--no-heartbeats");
+    let (mut lost, mut throttle, mut print_time) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
+    while let Some(mut batch) = initial_batch.take().or_else(|| receive_batch(&incoming, Duration::MAX)) {
+        let is_behind = batch.len() >= feed::MAX_BATCH_LEN;
         if !lost.is_empty() && !is_behind {
-            batch.extend(until_quiet(&news));
+            batch.extend(receive_until_quiet(&incoming));
         }
-        if let Some(restarted) = &mut restarted {
-            batch.retain(|item| matches!(item, FeedItem::Line(_, line) if restarted.selects(line)));
+        if let Some(restart_filter) = &mut restart_filter {
+            batch.retain(|item| matches!(item, FeedItem::Line(_, line) if restart_filter.accepts(line)));
         }
         let (mut lines, mut others) = (Vec::new(), Vec::new());
-        for one in batch {
-            match one {
-                FeedItem::Line(_, line) if heartbeats || !line.is_heartbeat() => lines.push(line),
+        for feed_item in batch {
+            match feed_item {
+                FeedItem::Line(_, line) if show_heartbeats || !line.is_heartbeat() => lines.push(line),
                 FeedItem::Line(..) => {}
                 other => others.push(other),
             }
         }
         // On a terminal the START row already says that the node is back.
-        let seen = |node| rows.is_some() && lines.iter().any(|line| starts(line, node));
-        let notes: String = others.into_iter().filter_map(|news| note(news, &mut lost, seen)).collect();
+        let start_is_shown = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
+        let notices: String =
+            others.into_iter().filter_map(|incoming| connection_notice(incoming, &mut lost, start_is_shown)).collect();
         order::sort(&mut lines, WatchedLine::event);
-        if (rows.is_some() || printing > SLOW_PIPE)
+        if (rows.is_some() || print_time > SLOW_PIPE_THRESHOLD)
             && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::event)
         {
             match &mut rows {
-                Some(rows) => rows.say(&throttle::skipped(count)),
-                None => report(format!("-- {}\n", throttle::skipped(count))),
+                Some(rows) => rows.push_message(&throttle::skipped_notice(count)),
+                None => report(format!("-- {}\n", throttle::skipped_notice(count))),
             }
         }
         let mut text = String::new();
@@ -111,72 +112,78 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             Some(rows) => {
                 lines.iter().for_each(|line| rows.push(line));
                 // The last rows of a lost node come before the message.
-                if !notes.is_empty() {
-                    rows.make_way();
+                if !notices.is_empty() {
+                    rows.finish_groups();
                 }
-                text = rows.write(Screen::now());
+                text = rows.render(Screen::current());
             }
-            None => lines.iter().for_each(|line| line.push(&mut text, colors)),
+            None => lines.iter().for_each(|line| line.write_to(&mut text, colors)),
         }
-        let took = throttle.print(&text)?;
-        printing = if is_behind { printing + took } else { Duration::ZERO };
-        report(notes);
+        let elapsed = throttle.print(&text)?;
+        print_time = if is_behind { print_time + elapsed } else { Duration::ZERO };
+        report(notices);
     }
     Ok(())
 }
 
 /// The first items of the feed, after the lines that the nodes remember since the last election.
-fn from_last_election(news: &Receiver<FeedItem>, nodes: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
-    let deadline = Instant::now() + EARLIER_PATIENCE;
-    let (mut earlier, mut items, mut heard) = (Vec::new(), Vec::new(), BTreeSet::new());
-    while (heard.len() as u64) < nodes
-        && let Some(left) = deadline.checked_duration_since(Instant::now())
-        && let Ok(item) = news.recv_timeout(left)
+fn from_last_election(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
+    let deadline = Instant::now() + HISTORY_TIMEOUT;
+    let (mut history, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
+    while (responded.len() as u64) < cluster_size
+        && let Some(remaining) = deadline.checked_duration_since(Instant::now())
+        && let Ok(item) = receiver.recv_timeout(remaining)
     {
         match item {
-            FeedItem::Earlier(lines) => earlier.extend(lines.iter().map(|line| WatchedLine::read(line))),
-            FeedItem::Found(node) | FeedItem::Lost(node, _) => {
-                heard.insert(node);
+            FeedItem::Backlog(lines) => history.extend(lines.iter().map(|line| WatchedLine::parse(line))),
+            FeedItem::Connected(node) | FeedItem::Disconnected(node, _) => {
+                responded.insert(node);
                 items.push(item);
             }
             _ => items.push(item),
         }
     }
-    earlier.retain(|line| line.event().is_some());
-    order::sort(&mut earlier, WatchedLine::event);
-    let shown = earlier.split_off(election::last_election(&earlier));
-    earlier.iter().for_each(|line| rows.skip(line));
+    history.retain(|line| line.event().is_some());
+    order::sort(&mut history, WatchedLine::event);
+    let shown = history.split_off(election::last_election(&history));
+    history.iter().for_each(|line| rows.skip(line));
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
 /// Takes lines until there is a pause. If a node comes back, the others log that before this program is connected to
 /// it. But its START belongs before their lines.
-fn until_quiet(news: &Receiver<FeedItem>) -> Vec<FeedItem> {
-    let mut all = Vec::new();
-    for _ in 0..MOST_PAUSES {
-        let known = all.len();
-        thread::sleep(2 * feed::RETRY);
-        all.extend(news.try_iter().take(QUEUE));
-        if all.len() == known || all.len() >= feed::BATCH {
+fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
+    let mut items = Vec::new();
+    for _ in 0..MAX_HOLD_BACK_ROUNDS {
+        let previous_len = items.len();
+        thread::sleep(2 * feed::RETRY_DELAY);
+        items.extend(receiver.try_iter().take(QUEUE_CAPACITY));
+        if items.len() == previous_len || items.len() >= feed::MAX_BATCH_LEN {
             break;
         }
     }
-    all
+    items
 }
 
 /// The message on standard error, if a node is lost or back.
-fn note(news: FeedItem, lost: &mut BTreeSet<NodeId>, seen: impl Fn(NodeId) -> bool) -> Option<String> {
-    match news {
-        FeedItem::Lost(node, why) => {
+fn connection_notice(
+    item: FeedItem,
+    lost: &mut BTreeSet<NodeId>,
+    start_is_shown: impl Fn(NodeId) -> bool,
+) -> Option<String> {
+    match item {
+        FeedItem::Disconnected(node, reason) => {
             lost.insert(node);
-            Some(format!("-- {node} is lost: {why}\n"))
+            Some(format!("-- {node} is lost: {reason}\n"))
         }
-        FeedItem::Found(node) if lost.remove(&node) && !seen(node) => Some(format!("-- {node} is back\n")),
+        FeedItem::Connected(node) if lost.remove(&node) && !start_is_shown(node) => {
+            Some(format!("-- {node} is back\n"))
+        }
         _ => None,
     }
 }
 
-fn starts(line: &WatchedLine, node: NodeId) -> bool {
+fn is_start_of(line: &WatchedLine, node: NodeId) -> bool {
     line.event().is_some_and(|event| event.node == node && matches!(event.fact, Fact::Start { .. }))
 }
 

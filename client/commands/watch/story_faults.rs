@@ -11,7 +11,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::fault::{Fault, read_fault};
 
 /// After this time without such a line, the story has ended or waits for its reader.
-const PAUSE: Duration = Duration::from_secs(2);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// FAULT lines that share a row. Other events do not end the count, because a story causes them all the time.
 #[derive(Debug)]
@@ -37,26 +37,26 @@ impl StoppedTimers {
 
 impl StoryFaults {
     /// A story stops the timers, and then holds messages. `None` for any other event, such as a fault typed by a user.
-    pub fn begin(event: &Event, stopped: &StoppedTimers) -> Option<StoryFaults> {
-        let begins = matches!(fault_of(event)?, Fault::Held { .. }) && stopped.0.contains(&event.node);
-        begins.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
+    pub fn start(event: &Event, stopped: &StoppedTimers) -> Option<StoryFaults> {
+        let is_start = matches!(fault_of(event)?, Fault::Held { .. }) && stopped.0.contains(&event.node);
+        is_start.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
     }
 
     /// Counts the event if it is such a line. A story also cuts links with `loss`, and ends with `heal`.
-    pub fn add(&mut self, event: &Event) -> bool {
-        let belongs = matches!(
+    pub fn try_add(&mut self, event: &Event) -> bool {
+        let is_story_fault = matches!(
             fault_of(event),
             Some(Fault::Held { .. } | Fault::Timer { .. } | Fault::Loss { .. } | Fault::Heal)
         );
-        if belongs {
+        if is_story_fault {
             self.nodes.insert(event.node);
             (self.last, self.count) = (event.clone(), self.count + 1);
         }
-        belongs
+        is_story_fault
     }
 
-    pub fn is_over_at(&self, event: &Event) -> bool {
-        on_its_day(event.at, self.last.at, false) > self.last.at + PAUSE
+    pub fn has_ended_before(&self, event: &Event) -> bool {
+        on_its_day(event.at, self.last.at, false) > self.last.at + IDLE_TIMEOUT
     }
 }
 

@@ -1,11 +1,11 @@
 use super::election::last_election;
 use super::live_rows::LiveRows;
-use crate::reach::feed::WatchedLine;
+use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::columns_of;
 
 /// The leader of three nodes ends, a string is appended, and it comes back.
-const RUN: &str = r#"
+const SAMPLE_LOG: &str = r#"
 23:47:21.906 node_2 t1  LEADER    HEARTBEAT  sent to node_1, node_3 #17mtbv
 23:47:21.906 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #12bzmj
 23:47:21.906 node_3 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #12jfvg
@@ -64,7 +64,7 @@ const RUN: &str = r#"
 23:47:46.969 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_1 #31wyqr
 "#;
 
-const SHOWN: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent to node_1, node_3
+const EXPECTED_ROWS: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent to node_1, node_3
 23:47:26 node_1, node_3 F t1 PEER node_2 lost: closed by it
 23:47:27 node_1, node_3 F t1 PEER node_2 offline: 127.0.0.1:27002: connection
          refused
@@ -93,18 +93,18 @@ const SHOWN: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent to node_1
 "#;
 
 fn lines(text: &str) -> Vec<WatchedLine> {
-    text.trim_start().lines().map(WatchedLine::read).collect()
+    text.trim_start().lines().map(WatchedLine::parse).collect()
 }
 
 impl LiveRows {
-    fn show(&mut self, lines: &[WatchedLine], width: usize) -> String {
+    fn render_lines(&mut self, lines: &[WatchedLine], width: usize) -> String {
         lines.iter().for_each(|line| self.push(line));
-        self.write(Screen { width, rewrites: true })
+        self.render(Screen { width, is_rewritable: true })
     }
 }
 
 /// What a terminal shows after this was written to it.
-fn write(shown: &mut Vec<String>, written: &str) {
+fn emulate_terminal(shown: &mut Vec<String>, written: &str) {
     let mut rows = written.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
     if let Some((up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
         let up: usize = up.parse().unwrap();
@@ -120,47 +120,48 @@ fn write(shown: &mut Vec<String>, written: &str) {
 
 /// However the lines arrive, the heartbeats that go on are one row.
 #[test]
-fn a_dead_leader_and_its_return_fit_on_a_screen() {
-    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
-    write(&mut shown, &screen.show(&lines(RUN), 80));
-    assert_eq!(shown.join("\n") + "\n", SHOWN);
+fn leader_crash_and_restart_fit_on_one_screen() {
+    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
+    emulate_terminal(&mut shown, &live_rows.render_lines(&lines(SAMPLE_LOG), 80));
+    assert_eq!(shown.join("\n") + "\n", EXPECTED_ROWS);
     assert!(shown.iter().all(|row| columns_of(row) <= 80));
     let since_the_election = shown.iter().skip_while(|row| !row.contains("no heartbeat")).count();
     assert!(since_the_election < 24, "{since_the_election} rows, and one for the cursor");
 
-    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
-    for line in lines(RUN) {
-        write(&mut shown, &screen.show(&[line], 80));
-        let beats = shown.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
-        assert!(beats <= 1, "{shown:#?}");
+    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
+    for line in lines(SAMPLE_LOG) {
+        emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80));
+        let heartbeats = shown.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
+        assert!(heartbeats <= 1, "{shown:#?}");
     }
-    let beats = |rows: &[String]| rows.iter().filter(|row| row.contains("HEARTBEAT")).cloned().collect::<Vec<_>>();
-    let at_once: Vec<String> = SHOWN.lines().map(str::to_string).collect();
-    assert_eq!(beats(&shown), beats(&at_once));
+    let heartbeats = |rows: &[String]| rows.iter().filter(|row| row.contains("HEARTBEAT")).cloned().collect::<Vec<_>>();
+    let at_once: Vec<String> = EXPECTED_ROWS.lines().map(str::to_string).collect();
+    assert_eq!(heartbeats(&shown), heartbeats(&at_once));
 }
 
 #[test]
-fn a_terminal_that_cannot_rewrite_gets_no_control_codes() {
-    let (mut screen, dumb) = (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, rewrites: false });
+fn dumb_terminal_gets_no_control_codes() {
+    let (mut live_rows, dumb) =
+        (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, is_rewritable: false });
     let mut written = String::new();
-    for line in lines(RUN) {
-        screen.push(&line);
-        written.push_str(&screen.write(dumb));
+    for line in lines(SAMPLE_LOG) {
+        live_rows.push(&line);
+        written.push_str(&live_rows.render(dumb));
     }
     assert!(!written.contains(['\x1b', '\r']) && !written.contains("node_2, node_3\n"), "{written}");
-    screen.make_way();
-    written.push_str(&screen.write(dumb));
+    live_rows.finish_groups();
+    written.push_str(&live_rows.render(dumb));
     assert!(written.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"), "before a message: {written}");
 }
 
 #[test]
-fn rows_that_may_have_been_wrapped_are_not_written_again() {
-    let (mut screen, mut shown) = (LiveRows::new(true, None), String::new());
-    let beat = |second| {
+fn possibly_wrapped_rows_are_not_redrawn() {
+    let (mut live_rows, mut shown) = (LiveRows::new(true, None), String::new());
+    let heartbeat = |second| {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };
     for (second, width) in [(1, 80), (3, 60), (5, 60), (7, 5)] {
-        shown.push_str(&screen.show(&lines(&beat(second)), width));
+        shown.push_str(&live_rows.render_lines(&lines(&heartbeat(second)), width));
         shown.push('|');
     }
     let row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
@@ -175,28 +176,28 @@ fn rows_that_may_have_been_wrapped_are_not_written_again() {
 
 /// A leader that is cut off goes on for a while. And where the leader is not heard, a follower's lines count.
 #[test]
-fn each_leader_has_its_own_heartbeats() {
-    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
-    let said = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
+fn heartbeats_are_counted_per_leader() {
+    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
+    let log = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:02.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:04.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:04.000 node_4 t2  FOLLOWER  HEARTBEAT  received from leader node_2";
-    lines(said).into_iter().for_each(|line| write(&mut shown, &screen.show(&[line], 80)));
+    lines(log).into_iter().for_each(|line| emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80)));
     let expected = [
         "12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to nobody",
         "12:00:04 node_3 F t2 HEARTBEAT 2 in 2.0 s, received from leader node_2",
     ];
     assert_eq!(shown, expected);
     let lost = "12:00:05.000 node_3 t2  FOLLOWER  PEER       node_2 lost: closed by it\nthread 'x' panicked";
-    write(&mut shown, &screen.show(&lines(lost), 80));
+    emulate_terminal(&mut shown, &live_rows.render_lines(&lines(lost), 80));
     let lost = ["12:00:05 node_3 F t2 PEER node_2 lost: closed by it", "thread 'x' panicked"];
     assert_eq!(shown, [expected, lost].concat());
 }
 
 #[test]
-fn rows_are_shared_only_if_nothing_is_lost() {
-    let said = r#"12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, new disk
+fn rows_are_merged_only_without_losing_information() {
+    let log = r#"12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, new disk
 12:00:00.001 node_2 t0  FOLLOWER  START      node_2 of 3, election timeout 6-10 s, heartbeat every 2 s, new disk
 12:00:09.000 node_1 t1  LEADER    APPEND     2@1 "one" from client
 12:00:09.000 node_1 t1  LEADER    APPEND     3@1 "two" from client
@@ -208,7 +209,7 @@ fn rows_are_shared_only_if_nothing_is_lost() {
 12:00:09.003 node_3 t1  FOLLOWER  COMMIT     3@1 "two"
 12:00:19.000 node_1 t1  FOLLOWER  FAULT      healed
 12:00:29.000 node_2 t1  FOLLOWER  FAULT      healed"#;
-    let shown = r#"12:00:00 node_1 F t0 START node_1 of 3, …, new disk
+    let expected = r#"12:00:00 node_1 F t0 START node_1 of 3, …, new disk
 12:00:00 node_2 F t0 START node_2 of 3, …, new disk
 12:00:09 node_1 L t1 APPEND 2@1 "one" from client
 12:00:09 node_1 L t1 APPEND 3@1 "two" from client
@@ -219,57 +220,57 @@ fn rows_are_shared_only_if_nothing_is_lost() {
 12:00:19 node_1 F t1 FAULT healed
 12:00:29 node_2 F t1 FAULT healed
 "#;
-    assert_eq!(LiveRows::new(false, None).show(&lines(said), 80), shown);
+    assert_eq!(LiveRows::new(false, None).render_lines(&lines(log), 80), expected);
 }
 
 /// The rows of these lines, if they arrive one by one.
-fn one_by_one(text: &str) -> Vec<String> {
-    let (mut screen, mut shown) = (LiveRows::new(false, None), Vec::new());
-    lines(text).into_iter().for_each(|line| write(&mut shown, &screen.show(&[line], 80)));
+fn render_line_by_line(text: &str) -> Vec<String> {
+    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
+    lines(text).into_iter().for_each(|line| emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80)));
     shown
 }
 
 #[test]
-fn the_last_election_begins_with_its_first_timeout() {
+fn last_election_starts_at_its_first_timeout() {
     let first = |text: &str| lines(text).get(last_election(&lines(text))).map(|line| line.text()[..39].to_string());
     let timeout = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
-    assert_eq!(first(RUN).as_deref(), timeout);
+    assert_eq!(first(SAMPLE_LOG).as_deref(), timeout);
     let earlier = "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
 23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
-    assert_eq!(first(&format!("{earlier}{RUN}")).as_deref(), timeout);
+    assert_eq!(first(&format!("{earlier}{SAMPLE_LOG}")).as_deref(), timeout);
     // A slow node answers in the previous election after the next winner has got that leader's last heartbeat.
     let late = "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
 23:47:26.000 node_3 t1  FOLLOWER  VOTE       granted to node_2\n23:47:26.965 node_1";
-    assert_eq!(first(&RUN.replace("23:47:26.965 node_1", late)).as_deref(), timeout);
+    assert_eq!(first(&SAMPLE_LOG.replace("23:47:26.965 node_1", late)).as_deref(), timeout);
     // The winner was restarted, and remembers nothing of it.
-    let voter: Vec<&str> = RUN.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
+    let voter: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(first(&voter.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
     // The winner has heard no leader since its start.
     let start = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
-    let restarted = format!("{earlier}\n{start}{}", &RUN[RUN.find("23:47:34.955").unwrap()..]);
+    let restarted = format!("{earlier}\n{start}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
     assert_eq!(first(&restarted).as_deref(), timeout);
-    let beats: Vec<&str> = RUN.lines().filter(|line| line.contains("HEARTBEAT")).collect();
-    assert_eq!(first(&beats.join("\n")), None);
+    let heartbeats: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.contains("HEARTBEAT")).collect();
+    assert_eq!(first(&heartbeats.join("\n")), None);
 }
 
 #[test]
-fn the_timers_of_the_voters_stand_before_their_shared_vote() {
-    let said = "12:00:07.001 node_2 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 1.304 s left
+fn term_rows_precede_the_merged_vote_row() {
+    let log = "12:00:07.001 node_2 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 1.304 s left
 12:00:07.001 node_2 t1  FOLLOWER  VOTE       granted to node_1
 12:00:07.002 node_1 t1  LEADER    STATE      candidate -> leader: 2 of 3 votes
 12:00:07.003 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 0.020 s left
 12:00:07.003 node_3 t1  FOLLOWER  VOTE       granted to node_1";
-    let shown = "12:00:07 node_2 F t1 TERM node_1 is at t1; my own timer had 1.304 s left
+    let expected = "12:00:07 node_2 F t1 TERM node_1 is at t1; my own timer had 1.304 s left
 12:00:07 node_3 F t1 TERM node_1 is at t1; my own timer had 0.020 s left
 12:00:07 node_2, node_3 F t1 VOTE granted to node_1
 12:00:07 node_1 L t1 STATE candidate -> leader: 2 of 3 votes
 ";
-    assert_eq!(LiveRows::new(false, None).show(&lines(said), 80), shown);
+    assert_eq!(LiveRows::new(false, None).render_lines(&lines(log), 80), expected);
 }
 
 #[test]
-fn the_faults_of_a_story_share_a_row_and_other_faults_do_not() {
-    let said = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost
+fn only_story_faults_share_a_row() {
+    let log = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost
 12:00:01.500 node_1 t1  FOLLOWER  FAULT      hold 2: what this node says to node_2 waits
 12:00:02.000 node_2 t1  FOLLOWER  FAULT      timer off: the timers stand still
 12:00:02.100 node_2 t1  FOLLOWER  FAULT      hold 1 3: what this node says to node_1, node_3 waits
@@ -280,7 +281,7 @@ fn the_faults_of_a_story_share_a_row_and_other_faults_do_not() {
 12:00:09.000 node_2 t1  FOLLOWER  FAULT      heal: there is nothing to heal
 12:00:19.000 node_2 t1  FOLLOWER  FAULT      hold 1: what this node says to node_1 waits
 12:00:19.100 node_2 t1  FOLLOWER  FAULT      pass 1: what waits for node_1 arrives now";
-    let shown = [
+    let expected = [
         "12:00:01 node_1 F t1 FAULT loss 2 30%: of what this node says to node_2, 30% is",
         "         lost",
         "12:00:01 node_1 F t1 FAULT hold 2: what this node says to node_2 waits",
@@ -292,20 +293,20 @@ fn the_faults_of_a_story_share_a_row_and_other_faults_do_not() {
         "12:00:19 node_2 F t1 FAULT hold 1: what this node says to node_1 waits",
         "12:00:19 node_2 F t1 FAULT pass 1: what waits for node_1 arrives now",
     ];
-    assert_eq!(one_by_one(said), shown);
+    assert_eq!(render_line_by_line(log), expected);
 }
 
 #[test]
-fn removed_strings_are_named_if_their_lines_were_seen() {
-    let said = r#"12:00:01.000 node_1 t1  LEADER    APPEND     2@1 "a" from client
+fn truncate_row_shows_strings_of_known_entries() {
+    let log = r#"12:00:01.000 node_1 t1  LEADER    APPEND     2@1 "a" from client
 12:00:01.000 node_1 t1  LEADER    APPEND     3@1 "b" from client
 12:00:09.000 node_2 t2  LEADER    COMMIT     3@2 "c"
 12:00:10.000 node_1 t2  FOLLOWER  TRUNCATE   2@1..3@1: leader node_2 has 2@2 there
 12:00:10.000 node_3 t2  FOLLOWER  TRUNCATE   7@1: leader node_2 has 7@2 there"#;
-    let shown = [
+    let expected = [
         r#"12:00:10 node_1 F t2 TRUNCATE 2@1..3@1 2 entries "a" … "b": leader node_2 has"#,
         "         2@2 there",
         "12:00:10 node_3 F t2 TRUNCATE 7@1: leader node_2 has 7@2 there",
     ];
-    assert_eq!(one_by_one(said)[3..], shown);
+    assert_eq!(render_line_by_line(log)[3..], expected);
 }

@@ -10,9 +10,9 @@ const MAX_SPANS: usize = 1000;
 
 /// For each node, the entries that it has appended and not committed, oldest first.
 #[derive(Default)]
-pub struct Uncommitted(BTreeMap<NodeId, VecDeque<Span>>);
+pub struct UncommittedEntries(BTreeMap<NodeId, VecDeque<Span>>);
 
-impl Uncommitted {
+impl UncommittedEntries {
     pub fn observe(&mut self, event: &Event) {
         let spans = self.0.entry(event.node).or_default();
         match &event.fact {

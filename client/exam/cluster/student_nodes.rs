@@ -10,23 +10,23 @@ use raft_lab::text::unpoisoned;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::{Fault, Way};
 
-use crate::exam::student::ALL;
+use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{History, LinkFault, RunEvent};
 use crate::exam::student::network::Network;
 use crate::exam::student::processes::Processes;
-use crate::reach::faults::FaultResults;
-use crate::server::nodes::{Nodes, SEND_TIMEOUT};
+use crate::net::faults::FaultResults;
+use crate::server::nodes::{APPEND_TIMEOUT, Nodes};
 use crate::server::pool::WriterPool;
 use crate::terminal::output::Failure;
 
 /// How often the page gets the calls.
-pub const FRAME: Duration = Duration::from_millis(50);
+pub const FRAME_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two searches for the leader.
-const PAUSE: Duration = Duration::from_secs(1);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of is_leader().
-const SAYS: Duration = Duration::from_secs(3);
+const IS_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout of leader_receive_log().
-const APPENDS: Duration = Duration::from_secs(30);
+const APPEND_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub struct StudentNodes {
@@ -39,32 +39,34 @@ impl StudentNodes {
         unpoisoned(self.processes.lock())
     }
 
-    /// Starts these nodes with the file as it is now, and restarts those that run. The timers of the `rivals` end
+    /// Starts these nodes with the file as it is now, and restarts those that run. The timers of the `candidates` end
     /// first, and at the same time.
-    pub fn start(&self, nodes: &[NodeId], rivals: &[NodeId]) -> Result<(), Failure> {
+    pub fn start(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
         nodes.iter().for_each(|node| processes.stop(*node));
-        processes.start(nodes, rivals)
+        processes.start(nodes, candidates)
     }
 
-    fn carry_out(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
+    fn apply_fault(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
         match fault {
             Fault::Cut { way, peers } => {
-                let links = &mut self.record(node, fault).links;
+                let links = &mut self.record_fault(node, fault).link_faults;
                 links.extend(peers.iter().filter(|_| *way != Way::From).map(|peer| ((node, *peer), LinkFault::Cut)));
                 links.extend(peers.iter().filter(|_| *way != Way::To).map(|peer| ((*peer, node), LinkFault::Cut)));
             }
             Fault::Delay { peer, by } => {
-                _ = self.record(node, fault).links.insert((node, *peer), LinkFault::Delay(*by))
+                _ = self.record_fault(node, fault).link_faults.insert((node, *peer), LinkFault::Delay(*by))
             }
-            Fault::Heal => self.record(node, fault).links.retain(|(from, to), _| *from != node && *to != node),
+            Fault::Heal => {
+                self.record_fault(node, fault).link_faults.retain(|(from, to), _| *from != node && *to != node)
+            }
             Fault::Crash { back_after: None } => {
-                drop(self.record(node, fault));
+                drop(self.record_fault(node, fault));
                 self.processes().stop(node);
             }
             Fault::Pause { lasts } => {
-                drop(self.record(node, fault));
-                self.processes().pause(node, *lasts).map_err(|why| NoAnswer::declined(why.words()))?;
+                drop(self.record_fault(node, fault));
+                self.processes().pause(node, *lasts).map_err(|error| NoAnswer::declined(error.message()))?;
             }
             Fault::Loss { .. }
             | Fault::Held { .. }
@@ -78,9 +80,9 @@ impl StudentNodes {
     }
 
     /// Adds the fault to the history, and returns the history still locked. [`Processes`] takes the same lock.
-    fn record(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
+    fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
-        history.disturb(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
+        history.record_disturbance(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
         history
     }
 }
@@ -88,35 +90,38 @@ impl StudentNodes {
 impl Nodes for StudentNodes {
     /// Like the course's client: looks for the leader, and gives it the string.
     fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
-        let ask = |node, method, params, patience| self.network.ask(node, method, params, patience);
-        let leads = |node: &NodeId| self.network.serves(*node) && ask(*node, "is_leader", Vec::new(), SAYS).is_yes();
-        let began = Instant::now();
-        while began.elapsed() < SEND_TIMEOUT {
-            if let Some(leader) = ALL.into_iter().find(leads) {
-                let call = ask(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPENDS);
-                let why = || format!("{leader} says {}", call.answer_text());
+        let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
+        let is_leader = |node: &NodeId| {
+            self.network.is_serving(*node) && call_node(*node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT).is_truthy()
+        };
+        let started = Instant::now();
+        while started.elapsed() < APPEND_TIMEOUT {
+            if let Some(leader) = ALL_NODES.into_iter().find(is_leader) {
+                let call =
+                    call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPEND_CALL_TIMEOUT);
+                let reason = || format!("{leader} says {}", call.response_text());
                 // The page first gets the calls, and then the answer.
-                thread::sleep(2 * FRAME);
-                return if call.is_yes() { Ok(None) } else { Err((Failure::NotDone(why()), true)) };
+                thread::sleep(2 * FRAME_INTERVAL);
+                return if call.is_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
             }
-            thread::sleep(PAUSE);
+            thread::sleep(LEADER_POLL_INTERVAL);
         }
-        Err((Failure::NotDone("no node reports that it is the leader".to_string()), false))
+        Err((Failure::Failed("no node reports that it is the leader".to_string()), false))
     }
 
     fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
-        let send = |node, faults: &[Fault]| faults.iter().try_for_each(|fault| self.carry_out(node, fault));
+        let send = |node, faults: &[Fault]| faults.iter().try_for_each(|fault| self.apply_fault(node, fault));
         faults.iter().map(|(node, faults)| (*node, send(*node, faults))).collect()
     }
 
     /// Makes node_1 and node_3 candidates at the same time. That takes new processes, with the same random seed.
     fn split_vote(&self) -> Result<String, String> {
-        self.start(&ALL, &[ALL[0], ALL[2]]).map_err(|why| why.words().to_string())?;
+        self.start(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]]).map_err(|error| error.message().to_string())?;
         Ok("restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s"
             .to_string())
     }
 
-    fn are_ours(&self) -> bool {
+    fn is_builtin(&self) -> bool {
         false
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::result::{CheckResult, Objection};
+use super::result::{CheckError, CheckResult};
 use super::{runs, same_log, single_node, start, votes};
 use crate::exam::student::world::World;
 
@@ -12,7 +12,7 @@ pub enum Group {
     Start,
     /// The runs that the lab's page shows.
     Lab,
-    Harder,
+    Advanced,
     /// Only Raft asks for this, not the lab. It never counts.
     Note,
 }
@@ -20,32 +20,32 @@ pub enum Group {
 pub struct Check {
     pub name: &'static str,
     pub group: Group,
-    pub play: fn(&mut World) -> CheckResult,
+    pub run: fn(&mut World) -> CheckResult,
 }
 
-const fn check(group: Group, name: &'static str, play: fn(&mut World) -> CheckResult) -> Check {
-    Check { name, group, play }
+const fn check(group: Group, name: &'static str, run: fn(&mut World) -> CheckResult) -> Check {
+    Check { name, group, run }
 }
 
 pub const CHECKS: [Check; 15] = [
     check(Group::Start, "starts", start::starts),
-    check(Group::Lab, "typical-run", runs::typical),
+    check(Group::Lab, "typical-run", runs::typical_run),
     check(Group::Lab, "split-vote", runs::split_vote),
     check(Group::Lab, "dead-leader", runs::dead_leader),
     check(Group::Lab, "dead-follower", runs::dead_follower),
-    check(Group::Harder, "same-log", same_log::same_log),
-    check(Group::Harder, "votes", votes::votes),
-    check(Group::Harder, "majority", single_node::majority),
-    check(Group::Harder, "honest-answers", single_node::honest_answers),
-    check(Group::Harder, "one-follower", single_node::one_follower),
-    check(Group::Harder, "mid-round", single_node::mid_round),
-    check(Group::Harder, "survives", runs::survives),
-    check(Group::Harder, "output", runs::output),
+    check(Group::Advanced, "same-log", same_log::same_log),
+    check(Group::Advanced, "votes", votes::votes),
+    check(Group::Advanced, "majority", single_node::majority),
+    check(Group::Advanced, "honest-answers", single_node::honest_answers),
+    check(Group::Advanced, "one-follower", single_node::one_follower),
+    check(Group::Advanced, "mid-round", single_node::mid_round),
+    check(Group::Advanced, "survives", runs::survives),
+    check(Group::Advanced, "output", runs::output),
     check(Group::Note, "old-term", votes::old_term),
     check(Group::Note, "alone", runs::alone),
 ];
 
-pub struct JudgedCheck {
+pub struct CheckOutcome {
     pub check: &'static Check,
     pub result: CheckResult,
     /// A warning about the file that does not change the grade.
@@ -57,7 +57,7 @@ pub enum Grade {
     Ok,
     Fail,
     Note,
-    Unknown,
+    Inconclusive,
 }
 
 impl fmt::Display for Grade {
@@ -66,18 +66,18 @@ impl fmt::Display for Grade {
             Grade::Ok => "ok",
             Grade::Fail => "FAIL",
             Grade::Note => "note",
-            Grade::Unknown => "-",
+            Grade::Inconclusive => "-",
         })
     }
 }
 
-impl JudgedCheck {
+impl CheckOutcome {
     pub fn grade(&self) -> Grade {
         match &self.result {
             Ok(_) => Grade::Ok,
-            Err(Objection::Unknown(_)) => Grade::Unknown,
-            Err(Objection::Fail(_)) if self.check.group == Group::Note => Grade::Note,
-            Err(Objection::Fail(_)) => Grade::Fail,
+            Err(CheckError::Inconclusive(_)) => Grade::Inconclusive,
+            Err(CheckError::Fail(_)) if self.check.group == Group::Note => Grade::Note,
+            Err(CheckError::Fail(_)) => Grade::Fail,
         }
     }
 }

@@ -24,99 +24,103 @@ use std::thread;
 
 use raft_lab::text::{nearest, plain};
 
-use checks::{CHECKS, Check, JudgedCheck};
-use result::Objection;
+use checks::{CHECKS, Check, CheckOutcome};
+use result::CheckError;
 use submissions::Submissions;
 
 use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::terminal::file::{OutputFile, Written};
+use crate::terminal::file::{OutputKind, OutputWriter};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print_beside, worst};
+use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
 
 /// The version of the checks. Add 1 with each change that can give a file another result.
-const EDITION: u32 = 3;
-const TABLE: OutputFile = OutputFile { flag: "--csv", name: "a table of client exam", begins: report::is_csv };
-const PAGE: OutputFile = OutputFile { flag: "--save", name: "a page of client exam", begins: browser::is_saved };
+const EXAM_VERSION: u32 = 3;
+const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches_head: report::is_csv };
+const PAGE_FILE: OutputKind =
+    OutputKind { flag: "--save", name: "a page of client exam", matches_head: browser::is_standalone_page };
 
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
-    let checks = chosen(arguments.value("--only"))?;
+    let checks = select_checks(arguments.value("--only"))?;
     arguments.number("--jobs", 1, 100)?;
-    let mut table = arguments.value("--csv").map(|name| TABLE.at(name.as_ref())).transpose().map_err(wrong)?;
-    let pages = arguments.value("--save").map(Path::new);
-    if let Some(folder) = pages {
-        let cannot = |error| Failure::Usage(format!("--save: cannot create {}: {error}", folder.display()));
-        fs::create_dir_all(folder).map_err(cannot)?;
+    let mut table =
+        arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
+    let pages_dir = arguments.value("--save").map(Path::new);
+    if let Some(dir) = pages_dir {
+        let create_error = |error| Failure::Usage(format!("--save: cannot create {}: {error}", dir.display()));
+        fs::create_dir_all(dir).map_err(create_error)?;
     }
     let submissions = Submissions::find(&arguments.words)?;
-    let (paths, python) = (submissions.absolute_paths()?, Python::get("exam")?);
+    let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
 
     // With a table on standard output the reports go to standard error.
-    let is_output = table.as_ref().is_some_and(Written::is_output);
-    let say = |text: &str| print_beside(is_output, text);
-    let mut add_row = |row: String| table.as_mut().map_or(Ok(()), |table| table.add(&row)).map_err(wrong);
-    add_row(report::csv_head(&checks))?;
-    let (version, this) = (&python.version, env!("CARGO_PKG_VERSION"));
-    say(&format!(
-        "Exam {EDITION} of raft-lab {this}, Python {version}. Each file runs unchanged, with your permissions.\n"
+    let csv_on_stdout = table.as_ref().is_some_and(OutputWriter::is_stdout);
+    let print_report = |text: &str| print_or_report(csv_on_stdout, text);
+    let mut add_row = |row: String| table.as_mut().map_or(Ok(()), |table| table.append(&row)).map_err(as_usage_error);
+    add_row(report::csv_header(&checks))?;
+    let (version, crate_version) = (&python.version, env!("CARGO_PKG_VERSION"));
+    print_report(&format!(
+        "Exam {EXAM_VERSION} of raft-lab {crate_version}, Python {version}. Each file runs unchanged, with your permissions.\n"
     ))?;
     // A check and its nodes wait for each other all the time. One more thread uses these pauses.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;
-    let mut all = queue::start(&python, paths, &checks, threads, pages.is_some()).map_err(wrong)?;
-    let (mut summary, mut codes) = (String::new(), Vec::new());
-    for (place, file) in submissions.files.iter().enumerate() {
-        let results = all.wait_for(place)?;
+    let mut exam = queue::start(&python, paths, &checks, threads, pages_dir.is_some()).map_err(as_usage_error)?;
+    let (mut summary, mut exit_codes) = (String::new(), Vec::new());
+    for (index, file) in submissions.files.iter().enumerate() {
+        let results = exam.wait_for(index)?;
         let name = plain(&file.display().to_string());
-        let (words, code) = report::summary(&results);
-        summary.push_str(&format!("  {name}: {words}\n"));
-        codes.push(code);
-        say(&(report::on(&name, &results) + &submissions.left_out(file)))?;
-        if let Some(folder) = pages {
-            say(&save(folder, &name, &results)?)?;
+        let (file_summary, code) = report::summary(&results);
+        summary.push_str(&format!("  {name}: {file_summary}\n"));
+        exit_codes.push(code);
+        print_report(&(report::format_report(&name, &results) + &submissions.skip_notice(file)))?;
+        if let Some(dir) = pages_dir {
+            print_report(&save_pages(dir, &name, &results)?)?;
         }
         add_row(report::csv_row(&checks, &results, &name))?;
     }
-    if codes.len() > 1 {
-        say(&format!("\n{} files\n{summary}", codes.len()))?;
+    if exit_codes.len() > 1 {
+        print_report(&format!("\n{} files\n{summary}", exit_codes.len()))?;
     }
-    table.map_or(Ok(()), |mut table| table.mark().and_then(|()| table.end())).map_err(wrong)?;
-    worst(&codes)
+    table.map_or(Ok(()), |mut table| table.add_bom().and_then(|()| table.finish())).map_err(as_usage_error)?;
+    worst_exit_code(&exit_codes)
 }
 
 /// Writes a page for each FAIL. Returns lines with their paths.
-fn save(folder: &Path, file: &str, results: &[JudgedCheck]) -> Result<String, Failure> {
+fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
     let (mut lines, name) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
-    for JudgedCheck { check, result, .. } in results {
-        let Err(Objection::Fail(fail)) = result else { continue };
-        if fail.story.is_empty() {
+    for CheckOutcome { check, result, .. } in results {
+        let Err(CheckError::Fail(violation)) = result else { continue };
+        if violation.story.is_empty() {
             continue;
         }
-        let mut page = fail.page.clone();
-        if let (Json::Object(members), Some(command)) = (&mut page, report::see_it(file, &fail.story)) {
+        let mut page = violation.page.clone();
+        if let (Json::Object(members), Some(command)) = (&mut page, report::replay_command(file, &violation.story)) {
             members.push(("notes".to_string(), Json::Array(vec![format!("See it: {command}").into()])));
         }
-        let path = folder.join(format!("{}-{}.html", name.trim_start_matches(['.', '-']), check.name));
-        let mut written = PAGE.at(&path).map_err(wrong)?;
-        written.add(&browser::saved(&page)).and_then(|()| written.end()).map_err(wrong)?;
+        let path = dir.join(format!("{}-{}.html", name.trim_start_matches(['.', '-']), check.name));
+        let mut output = PAGE_FILE.open(&path).map_err(as_usage_error)?;
+        output.append(&browser::standalone_page(&page)).and_then(|()| output.finish()).map_err(as_usage_error)?;
         lines.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
     }
     Ok(lines)
 }
 
 /// Gives an error exit code 2 instead of 1, because 1 means a FAIL here.
-fn wrong(failure: Failure) -> Failure {
-    if let Failure::NotDone(why) = failure { Failure::Usage(why) } else { failure }
+fn as_usage_error(failure: Failure) -> Failure {
+    if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
 }
 
 /// The checks that `--only` names; without it, all.
-fn chosen(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
+fn select_checks(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
     let names = || CHECKS.iter().map(|check| check.name);
     let only: Vec<&str> = only.map_or(names().collect(), |only| only.split(',').collect());
-    if let Some(wrong) = only.iter().find(|only| !names().any(|name| name == **only)) {
-        let meant = nearest(wrong, names()).map_or(String::new(), |near| format!(" Did you mean {near}?"));
+    if let Some(unknown_name) = only.iter().find(|only| !names().any(|name| name == **only)) {
+        let suggestion = nearest(unknown_name, names()).map_or(String::new(), |near| format!(" Did you mean {near}?"));
         let names = names().collect::<Vec<_>>().join(", ");
-        return Err(Failure::Usage(format!("--only: unknown check {wrong:?}; expected one of {names}.{meant}")));
+        return Err(Failure::Usage(format!(
+            "--only: unknown check {unknown_name:?}; expected one of {names}.{suggestion}"
+        )));
     }
     Ok(CHECKS.iter().filter(|check| only.contains(&check.name)).collect())
 }

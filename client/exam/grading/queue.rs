@@ -8,31 +8,31 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::unpoisoned;
 
-use super::checks::{CHECKS, Check, Group, JudgedCheck};
-use super::result::{Objection, unknown};
+use super::checks::{CHECKS, Check, CheckOutcome, Group};
+use super::result::{CheckError, inconclusive};
 use super::story;
 use crate::exam::student::processes::Python;
 use crate::exam::student::world::player::StudentPlayer;
-use crate::reach::thread::start_thread;
+use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, ProgressLine};
 
 /// The most threads: each has up to 20 open files, and a shell may allow 256.
-const MOST_THREADS: usize = 8;
+const MAX_THREADS: usize = 8;
 /// How much time may go into making the stories of one file shorter.
-const SHORTEN_FILE: Duration = Duration::from_secs(2);
+const SHRINK_BUDGET_PER_FILE: Duration = Duration::from_secs(2);
 /// How much of it may go into one story.
-const SHORTEN_STORY: Duration = Duration::from_millis(500);
+const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
 
-struct FileToJudge {
+struct QueuedFile {
     path: PathBuf,
     /// Whether its nodes start. The first thread that needs to know plays this check, and the others wait.
-    starts: OnceLock<bool>,
-    /// What is left of [`SHORTEN_FILE`].
-    left: Mutex<Duration>,
+    nodes_start: OnceLock<bool>,
+    /// What is left of [`SHRINK_BUDGET_PER_FILE`].
+    shrink_budget: Mutex<Duration>,
 }
 
 struct CheckQueue {
-    files: Vec<FileToJudge>,
+    files: Vec<QueuedFile>,
     checks: Vec<&'static Check>,
     /// Whether each FAIL also gets a page, for `--save`.
     saves_pages: bool,
@@ -45,17 +45,17 @@ struct FinishedCheck {
     file: usize,
     name: &'static str,
     /// Usually the result of this check. The first check of a file that needs to know whether its nodes start also adds
-    /// the result of `starts`. Then `starts` itself has none.
-    results: Vec<JudgedCheck>,
+    /// the result of `nodes_start`. Then `nodes_start` itself has none.
+    results: Vec<CheckOutcome>,
 }
 
 /// The results of all files, as they arrive.
 pub struct ExamResults {
     receiver: Receiver<FinishedCheck>,
     /// For each file how many checks are left, and the results of the others.
-    files: Vec<(usize, Vec<JudgedCheck>)>,
+    files: Vec<(usize, Vec<CheckOutcome>)>,
     finished: usize,
-    all: usize,
+    total: usize,
     progress: ProgressLine,
 }
 
@@ -67,35 +67,38 @@ pub fn start(
     threads: usize,
     saves_pages: bool,
 ) -> Result<ExamResults, Failure> {
-    let file = |path| FileToJudge { path, starts: OnceLock::new(), left: Mutex::new(SHORTEN_FILE) };
-    let files: Vec<FileToJudge> = paths.into_iter().map(file).collect();
-    let all = files.len() * checks.len();
+    let file =
+        |path| QueuedFile { path, nodes_start: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET_PER_FILE) };
+    let files: Vec<QueuedFile> = paths.into_iter().map(file).collect();
+    let total = files.len() * checks.len();
     let results = files.iter().map(|_| (checks.len(), Vec::new())).collect();
     let (finished, receiver) = channel();
     let queue =
         Arc::new(CheckQueue { files, checks: checks.to_vec(), saves_pages, next: AtomicUsize::new(0), finished });
-    let first = StudentPlayer::new(python, PathBuf::new())?;
-    for _ in 1..threads.min(MOST_THREADS).min(all) {
+    let first_player = StudentPlayer::new(python, PathBuf::new())?;
+    for _ in 1..threads.min(MAX_THREADS).min(total) {
         let (queue, python) = (queue.clone(), python.clone());
         // If this thread gets no nodes, the other threads do its work.
-        start_thread("checks", move || StudentPlayer::new(&python, PathBuf::new()).map(|nodes| queue.work(nodes)))?;
+        start_thread("checks", move || {
+            StudentPlayer::new(&python, PathBuf::new()).map(|player| queue.run_worker(player))
+        })?;
     }
-    start_thread("checks", move || queue.work(first))?;
-    Ok(ExamResults { receiver, files: results, finished: 0, all, progress: ProgressLine::new(true) })
+    start_thread("checks", move || queue.run_worker(first_player))?;
+    Ok(ExamResults { receiver, files: results, finished: 0, total, progress: ProgressLine::new(true) })
 }
 
 impl ExamResults {
     /// Waits for all results of this file, and returns them in the order of the table.
-    pub fn wait_for(&mut self, file: usize) -> Result<Vec<JudgedCheck>, Failure> {
+    pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
         while self.files[file].0 > 0 {
-            let ended = |_| Failure::NotDone("cannot run any more checks".to_string());
-            let FinishedCheck { file, name, results } = self.receiver.recv().map_err(ended)?;
+            let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
+            let FinishedCheck { file, name, results } = self.receiver.recv().map_err(disconnected)?;
             self.finished += 1;
-            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished, self.all));
+            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished, self.total));
             self.files[file].0 -= 1;
             self.files[file].1.extend(results);
         }
-        self.progress.give_way();
+        self.progress.clear();
         let mut results = std::mem::take(&mut self.files[file].1);
         results.sort_by_key(|result| CHECKS.iter().position(|check| check.name == result.check.name));
         Ok(results)
@@ -103,50 +106,55 @@ impl ExamResults {
 }
 
 impl CheckQueue {
-    fn work(&self, mut nodes: StudentPlayer) {
+    fn run_worker(&self, mut player: StudentPlayer) {
         loop {
             let next = self.next.fetch_add(1, Ordering::Relaxed);
-            let (place, check) = (next / self.checks.len(), self.checks[next % self.checks.len()]);
-            let Some(file) = self.files.get(place) else { return };
-            nodes.open(file.path.clone());
-            let results = self.judge(file, check, &mut nodes);
-            if self.finished.send(FinishedCheck { file: place, name: check.name, results }).is_err() {
+            let (file_index, check) = (next / self.checks.len(), self.checks[next % self.checks.len()]);
+            let Some(file) = self.files.get(file_index) else { return };
+            player.set_file(file.path.clone());
+            let results = self.run_if_nodes_start(file, check, &mut player);
+            if self.finished.send(FinishedCheck { file: file_index, name: check.name, results }).is_err() {
                 return;
             }
         }
     }
 
-    fn judge(&self, file: &FileToJudge, check: &'static Check, nodes: &mut StudentPlayer) -> Vec<JudgedCheck> {
-        let (first, mut results) = (&CHECKS[0], Vec::new());
-        let starts = *file.starts.get_or_init(|| {
-            let judged = self.play(file, first, nodes);
-            let starts = judged.result.is_ok();
-            results.extend(Some(judged).filter(|_| !starts || self.checks[0].name == first.name));
-            starts
+    fn run_if_nodes_start(
+        &self,
+        file: &QueuedFile,
+        check: &'static Check,
+        player: &mut StudentPlayer,
+    ) -> Vec<CheckOutcome> {
+        let (start_check, mut results) = (&CHECKS[0], Vec::new());
+        let nodes_start = *file.nodes_start.get_or_init(|| {
+            let outcome = self.run_check(file, start_check, player);
+            let nodes_start = outcome.result.is_ok();
+            results.extend(Some(outcome).filter(|_| !nodes_start || self.checks[0].name == start_check.name));
+            nodes_start
         });
-        if check.name != first.name {
-            results.push(match starts {
-                true => self.play(file, check, nodes),
-                false => JudgedCheck { check, result: unknown("needs nodes that start"), warning: None },
+        if check.name != start_check.name {
+            results.push(match nodes_start {
+                true => self.run_check(file, check, player),
+                false => CheckOutcome { check, result: inconclusive("needs nodes that start"), warning: None },
             });
         }
         results
     }
 
-    fn play(&self, file: &FileToJudge, check: &'static Check, nodes: &mut StudentPlayer) -> JudgedCheck {
-        nodes.world().clear();
-        let mut result = (check.play)(nodes.world());
-        let warning = nodes.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
-        if let Err(Objection::Fail(fail)) = &mut result {
-            let (began, left) = (Instant::now(), *unpoisoned(file.left.lock()));
-            story::shorten(nodes, fail, began + left.min(SHORTEN_STORY));
-            let mut left = unpoisoned(file.left.lock());
-            *left = left.saturating_sub(began.elapsed());
-            drop(left);
+    fn run_check(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> CheckOutcome {
+        player.world().clear();
+        let mut result = (check.run)(player.world());
+        let warning = player.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
+        if let Err(CheckError::Fail(fail)) = &mut result {
+            let (started, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
+            story::shorten(player, fail, started + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
+            let mut shrink_budget = unpoisoned(file.shrink_budget.lock());
+            *shrink_budget = shrink_budget.saturating_sub(started.elapsed());
+            drop(shrink_budget);
             if self.saves_pages {
-                fail.page = story::page(nodes, fail);
+                fail.page = story::page(player, fail);
             }
         }
-        JudgedCheck { check, result, warning }
+        CheckOutcome { check, result, warning }
     }
 }

@@ -3,91 +3,91 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::checks::{Check, Grade, Group, JudgedCheck};
-use super::result::{Fail, Objection};
+use super::checks::{Check, CheckOutcome, Grade, Group};
+use super::result::{CheckError, Fail};
 use crate::exam::csv;
 use crate::stories::link;
-use crate::terminal::container::is_here;
+use crate::terminal::container::in_container;
 use crate::terminal::options::is_python;
-use crate::terminal::shell::{this_program, word};
+use crate::terminal::shell::{quote_word, this_program};
 
 /// The command that shows a story with the exam's container, as in client/docs/exam.md.
-const IN_CONTAINER: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
+const CONTAINER_PLAY_COMMAND: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
 raft-lab-exam play --bind 0.0.0.0";
 
 /// These checks are newer than the table's columns `ok` and `findings`. Their columns come last, so that the others
 /// keep their places for the programs that read the table.
 const LAST_COLUMNS: [&str; 1] = ["same-log"];
 
-pub fn on(name: &str, results: &[JudgedCheck]) -> String {
-    format!("\n{name}\n{}{}\n{name}: {}\n", table(results), proofs(results, name), summary(results).0)
+pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
+    format!("\n{name}\n{}{}\n{name}: {}\n", format_table(results), format_proofs(results, name), summary(results).0)
 }
 
 /// The summary of a file, and its exit code.
-pub fn summary(results: &[JudgedCheck]) -> (String, u8) {
-    let (failed, all) = (counted(results, |grade| grade == Grade::Fail), counted(results, |_| true));
-    let (words, code) = match counted(results, |grade| grade == Grade::Unknown) {
-        _ if failed > 0 => (format!("{failed} of {all} checks failed"), 1),
-        0 if all == 0 => ("only notes, which never count".to_string(), 0),
+pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
+    let (failed, total) = (count_grades(results, |grade| grade == Grade::Fail), count_grades(results, |_| true));
+    let (text, code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
+        _ if failed > 0 => (format!("{failed} of {total} checks failed"), 1),
+        0 if total == 0 => ("only notes, which never count".to_string(), 0),
         0 => ("all ok".to_string(), 0),
-        _ => (format!("no FAIL; {}", unjudged(results)), 3),
+        _ => (format!("no FAIL; {}", format_inconclusive(results)), 3),
     };
-    let warnings = results.iter().filter_map(|one| one.warning.as_deref());
-    (warnings.fold(words, |words, warning| format!("{words}; {warning}")), code)
+    let warnings = results.iter().filter_map(|outcome| outcome.warning.as_deref());
+    (warnings.fold(text, |text, warning| format!("{text}; {warning}")), code)
 }
 
 /// `cannot be judged: votes, majority (its nodes talk in a way of their own)`
-fn unjudged(results: &[JudgedCheck]) -> String {
+fn format_inconclusive(results: &[CheckOutcome]) -> String {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
-    for JudgedCheck { check, result, .. } in results.iter().filter(|one| one.check.group != Group::Note) {
-        let Err(Objection::Unknown(why)) = result else { continue };
-        match reasons.iter_mut().find(|(known, _)| known == why) {
+    for CheckOutcome { check, result, .. } in results.iter().filter(|outcome| outcome.check.group != Group::Note) {
+        let Err(CheckError::Inconclusive(reason)) = result else { continue };
+        match reasons.iter_mut().find(|(known, _)| known == reason) {
             Some((_, checks)) => checks.push(check.name),
-            None => reasons.push((why, vec![check.name])),
+            None => reasons.push((reason, vec![check.name])),
         }
     }
-    let reasons: Vec<_> = reasons.iter().map(|(why, checks)| format!("{} ({why})", checks.join(", "))).collect();
+    let reasons: Vec<_> = reasons.iter().map(|(reason, checks)| format!("{} ({reason})", checks.join(", "))).collect();
     format!("inconclusive: {}", reasons.join("; "))
 }
 
-/// How many checks have a grade for which `like` is true, without the notes.
-fn counted(results: &[JudgedCheck], like: impl Fn(Grade) -> bool) -> usize {
-    results.iter().filter(|one| one.check.group != Group::Note && like(one.grade())).count()
+/// How many checks have a grade for which `predicate` is true, without the notes.
+fn count_grades(results: &[CheckOutcome], predicate: impl Fn(Grade) -> bool) -> usize {
+    results.iter().filter(|outcome| outcome.check.group != Group::Note && predicate(outcome.grade())).count()
 }
 
-fn table(results: &[JudgedCheck]) -> String {
-    let (mut text, mut last) = (String::new(), "");
-    let stops = |first: &JudgedCheck| first.check.group == Group::Start && first.grade() != Grade::Ok;
-    let judged = if results.first().is_some_and(stops) { &results[..1] } else { results };
-    for one @ JudgedCheck { check, result, .. } in judged {
+fn format_table(results: &[CheckOutcome]) -> String {
+    let (mut text, mut last_heading) = (String::new(), "");
+    let failed_to_start = |first: &CheckOutcome| first.check.group == Group::Start && first.grade() != Grade::Ok;
+    let shown = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
+    for outcome @ CheckOutcome { check, result, .. } in shown {
         let heading = match check.group {
             Group::Start | Group::Lab => "the lab's runs\n",
-            Group::Harder => "harder\n",
+            Group::Advanced => "harder\n",
             Group::Note => "notes, which never count\n",
         };
-        if heading != last {
+        if heading != last_heading {
             text.push_str(heading);
-            last = heading;
+            last_heading = heading;
         }
-        let what = match result {
-            Ok(what) | Err(Objection::Unknown(what)) => what,
-            Err(Objection::Fail(fail)) => &fail.what,
+        let message = match result {
+            Ok(message) | Err(CheckError::Inconclusive(message)) => message,
+            Err(CheckError::Fail(fail)) => &fail.message,
         };
-        let _ = writeln!(text, "  {:<4}  {:<15} {what}", one.grade(), check.name);
+        let _ = writeln!(text, "  {:<4}  {:<15} {message}", outcome.grade(), check.name);
     }
-    if judged.len() < results.len() {
+    if shown.len() < results.len() {
         text.push_str("  -     the others      need nodes that start\n");
     }
     text
 }
 
 /// The proof of each FAIL: the calls in their order, what the lab asks for, a question, and the story that shows it.
-fn proofs(results: &[JudgedCheck], file: &str) -> String {
+fn format_proofs(results: &[CheckOutcome], file: &str) -> String {
     let mut text = String::new();
-    for one @ JudgedCheck { check, result, .. } in results {
-        let Err(Objection::Fail(fail)) = result else { continue };
-        let Fail { rule, what, proof, story, .. } = &**fail;
-        let _ = writeln!(text, "\n{}  {}: {what}", one.grade(), check.name);
+    for outcome @ CheckOutcome { check, result, .. } in results {
+        let Err(CheckError::Fail(fail)) = result else { continue };
+        let Fail { rule, message: what, proof, story, .. } = &**fail;
+        let _ = writeln!(text, "\n{}  {}: {what}", outcome.grade(), check.name);
         let width = proof.iter().map(|step| step.text.chars().count()).max().unwrap_or(0).min(70);
         for step in proof {
             let line = format!("{:8.3}  {:<width$}", step.at, step.text);
@@ -99,64 +99,65 @@ fn proofs(results: &[JudgedCheck], file: &str) -> String {
                 remark => writeln!(text, "{line}  ◀ {remark}"),
             };
         }
-        let who = if check.group == Group::Note { "Raft" } else { "The lab" };
-        let _ = writeln!(text, "  {who}: {rule}");
-        text.push_str(&see_it(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
+        let authority = if check.group == Group::Note { "Raft" } else { "The lab" };
+        let _ = writeln!(text, "  {authority}: {rule}");
+        text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
     }
     text
 }
 
 /// The command that shows the story. `None`: there is no story, or `play` would not take a file with this name
 /// for a node.
-pub fn see_it(file: &str, story: &[String]) -> Option<String> {
+pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
     let is_node = is_python(Path::new(file)) && !story.is_empty();
-    let (file, story) = (word(&as_path(file)), link::address(&story.join("\n")));
-    let program = if is_here() { IN_CONTAINER.to_string() } else { format!("{} play", this_program()) };
+    let (file, story) = (quote_word(&escape_file_name(file)), link::address(&story.join("\n")));
+    let program = if in_container() { CONTAINER_PLAY_COMMAND.to_string() } else { format!("{} play", this_program()) };
     is_node.then(|| format!("{program} {file} {story}"))
 }
 
 /// Puts `./` before a name that a command would take for a flag, or a spreadsheet for a formula.
-fn as_path(file: &str) -> String {
+fn escape_file_name(file: &str) -> String {
     if file.starts_with(['=', '+', '-', '@']) { format!("./{file}") } else { file.to_string() }
 }
 
-pub fn csv_head(checks: &[&Check]) -> String {
-    row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
+pub fn csv_header(checks: &[&Check]) -> String {
+    format_row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
 }
 
 /// A row with these three cells, and one for each check.
-fn row(checks: &[&Check], [file, ok, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
+fn format_row(checks: &[&Check], [file, ok, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
     let (last, first): (Vec<&Check>, _) = checks.iter().partition(|check| LAST_COLUMNS.contains(&check.name));
     let cells = |checks: Vec<&Check>| checks.into_iter().map(&cell).collect();
-    csv::row(&[vec![file], cells(first), vec![ok, findings], cells(last)].concat())
+    csv::format_row(&[vec![file], cells(first), vec![ok, findings], cells(last)].concat())
 }
 
-/// Whether a text begins with a row like that of [`csv_head`], of this or an earlier version. A spreadsheet program may
+/// Whether a text begins with a row like that of [`csv_header`], of this or an earlier version. A spreadsheet program may
 /// have saved it with a byte order mark.
 pub fn is_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let head = text.split_once("\r\n").and_then(|(head, _)| head.strip_prefix("file")?.split_once(",ok,findings"));
-    head.is_some_and(|(first, last)| {
+    let header =
+        text.split_once("\r\n").and_then(|(header, _)| header.strip_prefix("file")?.split_once(",ok,findings"));
+    header.is_some_and(|(first, last)| {
         let is_check = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
         let is_last = |name: &str| name.is_empty() || LAST_COLUMNS.contains(&name);
-        !first.starts_with(|sign| sign != ',') && first.split(',').all(is_check) && last.split(',').all(is_last)
+        !first.starts_with(|c| c != ',') && first.split(',').all(is_check) && last.split(',').all(is_last)
     })
 }
 
-pub fn csv_row(checks: &[&Check], results: &[JudgedCheck], file: &str) -> String {
-    let findings = results.iter().flat_map(|one| {
-        let finding = match &one.result {
-            Err(Objection::Fail(fail)) if one.grade() == Grade::Fail => Some(&fail.what),
-            Err(Objection::Unknown(why)) => Some(why),
+pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> String {
+    let findings = results.iter().flat_map(|outcome| {
+        let finding = match &outcome.result {
+            Err(CheckError::Fail(fail)) if outcome.grade() == Grade::Fail => Some(&fail.message),
+            Err(CheckError::Inconclusive(reason)) => Some(reason),
             _ => None,
         };
-        finding.into_iter().chain(&one.warning).map(|finding| format!("{}: {finding}", one.check.name))
+        finding.into_iter().chain(&outcome.warning).map(|finding| format!("{}: {finding}", outcome.check.name))
     });
     let findings = findings.collect::<Vec<_>>().join("; ");
-    let ok = counted(results, |grade| grade == Grade::Ok).to_string();
+    let ok = count_grades(results, |grade| grade == Grade::Ok).to_string();
     // If the nodes do not start, there is a result of `starts` even if that check was not chosen. It has no column.
-    let result = |check: &Check| results.iter().find(|one| one.check.name == check.name);
-    row(checks, [as_path(file), ok, findings], |check| {
-        result(check).map_or(Grade::Unknown, JudgedCheck::grade).to_string()
+    let result = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
+    format_row(checks, [escape_file_name(file), ok, findings], |check| {
+        result(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()
     })
 }

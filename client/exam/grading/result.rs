@@ -6,14 +6,14 @@ use crate::exam::student::world::Halt;
 use crate::terminal::json::Json;
 
 /// The text after "ok", or an objection.
-pub type CheckResult = Result<String, Objection>;
+pub type CheckResult = Result<String, CheckError>;
 
 /// Why a check does not end with "ok".
 #[derive(Debug)]
-pub enum Objection {
+pub enum CheckError {
     Fail(Box<Fail>),
     /// The check cannot be judged. The text says why.
-    Unknown(String),
+    Inconclusive(String),
 }
 
 /// The node breaks a rule of the lab.
@@ -22,7 +22,7 @@ pub struct Fail {
     /// Two lines: what the lab asks for, and a question that leads to the bug.
     pub rule: &'static str,
     /// What has happened.
-    pub what: String,
+    pub message: String,
     pub proof: Vec<ProofLine>,
     /// A story that shows it; empty if there is none. Usually its last line is a claim that does not hold, or the page
     /// itself marks the broken rule.
@@ -31,25 +31,33 @@ pub struct Fail {
     pub page: Json,
 }
 
-pub fn fail<T>(rule: &'static str, what: String, proof: Vec<ProofLine>, story: Vec<String>) -> Result<T, Objection> {
-    Err(Objection::Fail(Box::new(Fail { rule, what, proof, story, page: Json::Null })))
+pub fn fail<T>(
+    rule: &'static str,
+    message: String,
+    proof: Vec<ProofLine>,
+    story: Vec<String>,
+) -> Result<T, CheckError> {
+    Err(CheckError::Fail(Box::new(Fail { rule, message, proof, story, page: Json::Null })))
 }
 
-pub fn unknown<T>(why: impl Into<String>) -> Result<T, Objection> {
-    Err(Objection::Unknown(why.into()))
+pub fn inconclusive<T>(reason: impl Into<String>) -> Result<T, CheckError> {
+    Err(CheckError::Inconclusive(reason.into()))
 }
 
-impl From<Halt> for Objection {
-    fn from(halt: Halt) -> Objection {
-        let (Halt::Wrong(why) | Halt::Void(why)) = halt;
-        Objection::Unknown(why.trim_start_matches(Halt::VOID).to_string())
+impl From<Halt> for CheckError {
+    fn from(halt: Halt) -> CheckError {
+        let (Halt::InvalidLine(reason) | Halt::InvalidRun(reason)) = halt;
+        CheckError::Inconclusive(reason.trim_start_matches(Halt::INVALID_RUN_PREFIX).to_string())
     }
 }
 
 impl Exchange {
     /// The check cannot be judged, since the nodes have calls like this one.
-    pub fn custom_call<T>(&self) -> Result<T, Objection> {
-        unknown(format!("its nodes communicate in a way that the exam cannot trace: {self}; {}", self.of_the_lab()))
+    pub fn custom_call_error<T>(&self) -> Result<T, CheckError> {
+        inconclusive(format!(
+            "its nodes communicate in a way that the exam cannot trace: {self}; {}",
+            self.expected_signature()
+        ))
     }
 }
 

@@ -9,85 +9,85 @@ use raft_lab::play::{Instruction, Members};
 use raft_lab::text::{plain, quote};
 use raft_lab::types::NodeId;
 
-use super::result::{Objection, fail, unknown};
-use crate::exam::student::ALL;
-use crate::exam::student::history::{Exchange, NodeState, RunEvent, Who};
+use super::result::{CheckError, fail, inconclusive};
+use crate::exam::student::ALL_NODES;
+use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::rules::ProofLine;
 use crate::exam::student::world::{Halt, Limits, World};
 
 /// How many seconds three nodes may take to elect a leader: three of the lab's longest timeouts.
-pub const ELECTION: f64 = 30.0;
+pub const ELECTION_LIMIT: f64 = 30.0;
 /// How many seconds may pass before the first election. The lab says 10, but a longer timeout is allowed.
-const FIRST_ELECTION: f64 = 45.0;
+const FIRST_ELECTION_LIMIT: f64 = 45.0;
 /// The string that each node must print.
-pub const STRING: &str = "SET 5";
+pub const TEST_STRING: &str = "SET 5";
 
 /// Three new nodes, and the story of what a check does with them.
 pub struct Trial<'a> {
     pub world: &'a mut World,
     story: Vec<String>,
     /// The story is complete up to this step of 10 ms.
-    written: u64,
+    recorded_round: u64,
     /// The nodes that the story has stopped, or whose answers it gives itself (`play 2 refuses`).
-    gone: BTreeSet<NodeId>,
+    excluded: BTreeSet<NodeId>,
 }
 
 impl<'a> Trial<'a> {
     /// Starts three nodes, and carries out these lines of a story.
-    pub fn begin(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, Objection> {
+    pub fn start(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
         world.clear();
         world.limits = Limits::EXAM;
-        let mut trial = Trial { world, story: Vec::new(), written: 0, gone: BTreeSet::new() };
-        trial.tell("lab 3")?;
-        lines.iter().try_for_each(|line| trial.tell(line))?;
+        let mut trial = Trial { world, story: Vec::new(), recorded_round: 0, excluded: BTreeSet::new() };
+        trial.execute("lab 3")?;
+        lines.iter().try_for_each(|line| trial.execute(line))?;
         Ok(trial)
     }
 
     /// Carries out this line of a story.
-    pub fn tell(&mut self, line: &str) -> Result<(), Objection> {
-        self.tell_time()?;
+    pub fn execute(&mut self, line: &str) -> Result<(), CheckError> {
+        self.record_elapsed()?;
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
-        let instruction = Instruction::read(line, members, &[]).map_err(Objection::Unknown)?;
+        let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
         match &instruction {
-            Instruction::Crash(nodes) => self.gone.extend(nodes),
-            Instruction::Restart(nodes) => self.gone.retain(|node| !nodes.contains(node)),
-            Instruction::Play(node, _) => _ = self.gone.insert(*node),
+            Instruction::Crash(nodes) => self.excluded.extend(nodes),
+            Instruction::Restart(nodes) => self.excluded.retain(|node| !nodes.contains(node)),
+            Instruction::Play(node, _) => _ = self.excluded.insert(*node),
             _ => {}
         }
         self.story.push(line.to_string());
-        match (self.world.carry_out(&instruction), self.ended()) {
-            (Err(Halt::Wrong(_)), Some(node)) => unknown(format!("{node} exited unexpectedly")),
-            (done, _) => Ok(done?),
+        match (self.world.execute(&instruction), self.exited_node()) {
+            (Err(Halt::InvalidLine(_)), Some(node)) => inconclusive(format!("{node} exited unexpectedly")),
+            (result, _) => Ok(result?),
         }
     }
 
     /// Adds the time since the last line to the story, like `run 2s`.
-    fn tell_time(&mut self) -> Result<(), Objection> {
-        let passed = self.world.since(self.written);
-        self.written = self.world.round();
-        if passed > Duration::ZERO {
-            let (seconds, millis) = (passed.as_secs(), passed.as_millis());
+    fn record_elapsed(&mut self) -> Result<(), CheckError> {
+        let elapsed = self.world.elapsed_since(self.recorded_round);
+        self.recorded_round = self.world.round();
+        if elapsed > Duration::ZERO {
+            let (seconds, millis) = (elapsed.as_secs(), elapsed.as_millis());
             self.story.push(if millis % 1000 == 0 { format!("run {seconds}s") } else { format!("run {millis}ms") });
-            self.world.end_line()?;
+            self.world.finish_step()?;
         }
         Ok(())
     }
 
     /// Does something that the story does not show. If time passes in it, only a FAIL may follow: the story does not
     /// match the run any more.
-    pub fn aside(&mut self, ask: impl Fn(&mut Trial) -> Result<(), Objection>) -> Result<(), Objection> {
-        self.tell_time()?;
+    pub fn off_story(&mut self, action: impl Fn(&mut Trial) -> Result<(), CheckError>) -> Result<(), CheckError> {
+        self.record_elapsed()?;
         let lines = self.story.len();
-        ask(self)?;
+        action(self)?;
         self.story.truncate(lines);
-        self.written = self.world.round();
+        self.recorded_round = self.world.round();
         Ok(())
     }
 
     /// Adds a claim that holds now. Later `story::shorten` deletes lines of a FAIL's story: it must keep this claim
     /// true.
-    pub fn claim(&mut self, claim: &str) -> Result<(), Objection> {
-        self.tell_time()?;
+    pub fn add_claim(&mut self, claim: &str) -> Result<(), CheckError> {
+        self.record_elapsed()?;
         self.story.push(claim.to_string());
         Ok(())
     }
@@ -96,29 +96,29 @@ impl<'a> Trial<'a> {
         self.world.now()
     }
 
-    pub fn sleep(&mut self, seconds: f64) -> Result<(), Objection> {
+    pub fn sleep(&mut self, seconds: f64) -> Result<(), CheckError> {
         self.wait(seconds, |_| false).map(drop)
     }
 
     /// Waits until the condition holds, but not longer than this. Returns whether it holds.
-    pub fn wait(&mut self, seconds: f64, is_so: impl Fn(&Trial) -> bool) -> Result<bool, Objection> {
-        let end = self.world.end_of(seconds);
-        while !is_so(self) {
-            let goes_on = self.world.pass_round(end)?;
+    pub fn wait(&mut self, seconds: f64, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
+        let end_round = self.world.round_after(seconds);
+        while !condition(self) {
+            let has_time_left = self.world.advance(end_round)?;
             // A node may print a text without an end of line.
-            ALL.into_iter().for_each(|node| self.world.prints_rest(node));
-            if !goes_on {
-                return Ok(is_so(self));
+            ALL_NODES.into_iter().for_each(|node| self.world.flush_output(node));
+            if !has_time_left {
+                return Ok(condition(self));
             }
         }
         Ok(true)
     }
 
     /// Waits until the condition holds, but not longer than elections may take. Returns whether it holds.
-    pub fn wait_for_election(&mut self, is_so: impl Fn(&Trial) -> bool) -> Result<bool, Objection> {
-        let began = self.now();
-        while !self.wait(1.0, &is_so)? {
-            if self.now() > began + self.election_limit() {
+    pub fn wait_for_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
+        let started = self.now();
+        while !self.wait(1.0, &condition)? {
+            if self.now() > started + self.election_limit() {
                 return Ok(false);
             }
         }
@@ -126,62 +126,64 @@ impl<'a> Trial<'a> {
     }
 
     /// The time of the first vote request, by the clock of its node.
-    pub fn first_election(&self) -> Option<f64> {
-        let votes = self.calls(0.0, Exchange::is_vote);
-        let own = votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.own(call.caller()?, call.at)));
-        own.min_by(f64::total_cmp)
+    pub fn first_election_time(&self) -> Option<f64> {
+        let votes = self.calls(0.0, Exchange::is_vote_request);
+        let local_times =
+            votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
+        local_times.min_by(f64::total_cmp)
     }
 
     /// How long elections may take: three of the lab's longest timeouts, or of the nodes' own if these are longer.
     pub fn election_limit(&self) -> f64 {
-        self.first_election().map_or(FIRST_ELECTION, |first| (3.0 * first).clamp(ELECTION, 3.0 * FIRST_ELECTION))
+        self.first_election_time()
+            .map_or(FIRST_ELECTION_LIMIT, |first| (3.0 * first).clamp(ELECTION_LIMIT, 3.0 * FIRST_ELECTION_LIMIT))
     }
 
     /// Appends a string as the course's client does.
-    pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, Objection> {
-        self.tell(&format!("append {} {}", node.0, quote(text)))?;
-        self.answer(ELECTION)
+    pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
+        self.execute(&format!("append {} {}", node.0, quote(text)))?;
+        self.wait_for_response(ELECTION_LIMIT)
     }
 
     /// Appends a string, and tries again up to three times: the lab lets a node answer False for a moment.
-    pub fn append_patiently(&mut self, node: NodeId, text: &str) -> Result<Exchange, Objection> {
-        let began = self.now();
+    pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
+        let started = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
-            if call.is_yes() || self.now() > began + ELECTION {
+            if call.is_truthy() || self.now() > started + ELECTION_LIMIT {
                 return Ok(call);
             }
-            self.sleep(self.beat())?;
+            self.sleep(self.heartbeat_interval())?;
         }
         let last = self.append(node, text)?;
-        if !last.is_yes() {
+        if !last.is_truthy() {
             // The story must show that no answer comes later.
-            self.sleep(ELECTION)?;
+            self.sleep(ELECTION_LIMIT)?;
         }
         Ok(last)
     }
 
-    pub fn ask_for_a_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<Exchange, Objection> {
-        self.tell(&format!("vote {} {term} {candidate}", voter.0))?;
-        self.answer(10.0)
+    pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
+        self.execute(&format!("vote {} {term} {candidate}", voter.0))?;
+        self.wait_for_response(10.0)
     }
 
     /// Whether this leader refuses the heartbeat of another one. In some files heartbeat() always returns True.
-    pub fn refuses_a_heartbeat(&mut self, node: NodeId) -> Result<bool, Objection> {
-        self.world.ask(Who::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
-        Ok(!self.answer(ELECTION)?.is_taken())
+    pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
+        self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
+        Ok(!self.wait_for_response(ELECTION_LIMIT)?.is_accepted())
     }
 
     /// Waits for the answer to the newest call of the client or the examiner, but not longer than this.
-    fn answer(&mut self, patience: f64) -> Result<Exchange, Objection> {
-        let is_one = |call: &&Exchange| !matches!(call.from, Who::Node(_)) && call.call.method != "is_leader";
-        let asked = self.world.history.calls.iter().rposition(|call| is_one(&call)).unwrap_or_default();
-        self.wait(patience, |trial| trial.world.history.calls[asked].ended.is_some())?;
-        Ok(self.world.history.calls[asked].clone())
+    fn wait_for_response(&mut self, timeout: f64) -> Result<Exchange, CheckError> {
+        let predicate = |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
+        let index = self.world.history.calls.iter().rposition(|call| predicate(&call)).unwrap_or_default();
+        self.wait(timeout, |trial| trial.world.history.calls[index].ended_at.is_some())?;
+        Ok(self.world.history.calls[index].clone())
     }
 
-    pub fn leader_answer(&self, node: NodeId) -> Option<&Exchange> {
-        self.world.history.leader_answer(node, self.now())
+    pub fn is_leader_response(&self, node: NodeId) -> Option<&Exchange> {
+        self.world.history.is_leader_response(node, self.now())
     }
 
     pub fn leaders(&self) -> Vec<NodeId> {
@@ -189,19 +191,19 @@ impl<'a> Trial<'a> {
     }
 
     /// Waits until exactly one node leads.
-    pub fn leader(&mut self) -> Result<Option<NodeId>, Objection> {
-        let is_there = self.wait_for_election(|trial| trial.leaders().len() == 1)?;
-        Ok(self.leaders().first().copied().filter(|_| is_there))
+    pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
+        let found = self.wait_for_election(|trial| trial.leaders().len() == 1)?;
+        Ok(self.leaders().first().copied().filter(|_| found))
     }
 
     /// The nodes that the story has not stopped. One may have ended by itself.
     pub fn nodes(&self) -> Vec<NodeId> {
-        ALL.into_iter().filter(|node| !self.gone.contains(node)).collect()
+        ALL_NODES.into_iter().filter(|node| !self.excluded.contains(node)).collect()
     }
 
-    pub fn ended(&self) -> Option<NodeId> {
-        let has_ended = |node: &NodeId| matches!(self.world.history.nodes.get(node), Some(NodeState::Stopped) | None);
-        self.nodes().into_iter().find(has_ended)
+    pub fn exited_node(&self) -> Option<NodeId> {
+        let has_exited = |node: &NodeId| matches!(self.world.history.nodes.get(node), Some(NodeState::Stopped) | None);
+        self.nodes().into_iter().find(has_exited)
     }
 
     pub fn others(&self, node: NodeId) -> Vec<NodeId> {
@@ -209,68 +211,73 @@ impl<'a> Trial<'a> {
     }
 
     /// The calls between two nodes since this time that meet the condition.
-    pub fn calls(&self, since: f64, wanted: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
-        self.world.history.between(since..).filter(|call| wanted(call)).collect()
+    pub fn calls(&self, since: f64, predicate: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
+        self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
     /// The longest measured time between two heartbeats, in seconds. After only a few heartbeats it is at least 5 s,
     /// the longest time in the lab's templates, because a new string can bring a heartbeat early.
-    pub fn beat(&self) -> f64 {
-        let gaps = self.gaps();
+    pub fn heartbeat_interval(&self) -> f64 {
+        let gaps = self.heartbeat_gaps();
         let longest = gaps.iter().rev().take(10).copied().fold(0.0, f64::max);
-        if gaps.len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION / 2.0)
+        if gaps.len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION_LIMIT / 2.0)
     }
 
     /// The times between heartbeats to the same node in the last 40 s.
-    pub fn gaps(&self) -> Vec<f64> {
+    pub fn heartbeat_gaps(&self) -> Vec<f64> {
         let mut last = BTreeMap::new();
         let gap = |call: &Exchange| Some(call.at - last.insert((call.caller(), call.to), call.at)?);
-        self.calls(self.now() - 40.0, Exchange::is_beat).into_iter().filter_map(gap).collect()
+        self.calls(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
     /// Waits until no string is on its way. The lab promises that no node stops before that.
-    pub fn calm(&mut self) -> Result<(), Objection> {
-        self.sleep(2.0 * self.beat() + 1.0)
+    pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
+        self.sleep(2.0 * self.heartbeat_interval() + 1.0)
     }
 
     /// Waits for a moment between two rounds of heartbeats. Only the check `mid-round` appends during a round.
-    pub fn between_beats(&mut self) -> Result<(), Objection> {
-        let beat = self.beat();
-        let last =
-            |trial: &Trial| trial.calls(trial.now() - beat, Exchange::is_beat).last().map(|call| trial.now() - call.at);
+    pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
+        let interval = self.heartbeat_interval();
+        let since_heartbeat = |trial: &Trial| {
+            trial.calls(trial.now() - interval, Exchange::is_heartbeat).last().map(|call| trial.now() - call.at)
+        };
         for _ in 0..20 {
-            if last(self).is_some_and(|last| (0.2 * beat..0.6 * beat).contains(&last)) {
+            if since_heartbeat(self)
+                .is_some_and(|since_heartbeat| (0.2 * interval..0.6 * interval).contains(&since_heartbeat))
+            {
                 break;
             }
-            self.sleep(0.1 * beat)?;
+            self.sleep(0.1 * interval)?;
         }
         Ok(())
     }
 
     /// Ends the check without a verdict if no call since then shows this string, but a call that the lab does not have
     /// may contain it in another form.
-    pub fn can_see(&self, since: f64, text: &str) -> Result<(), Objection> {
-        self.sees_all()?;
-        self.world.history.may_hide(since.., text).map_or(Ok(()), Exchange::custom_call)
+    pub fn ensure_string_visible(&self, since: f64, text: &str) -> Result<(), CheckError> {
+        self.ensure_traceable()?;
+        self.world.history.opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)
     }
 
     /// Ends the check without a verdict if the nodes talk in a way that cannot be seen or answered.
-    fn sees_all(&self) -> Result<(), Objection> {
+    fn ensure_traceable(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
-        let is_played = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Played(_)));
-        match history.calls.iter().filter(is_played).find(|call| !call.is_of_the_lab()) {
-            _ if history.unseen.is_some() => unknown(history.unseen.clone().unwrap_or_default()),
+        let is_to_simulated = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Simulated(_)));
+        match history.calls.iter().filter(is_to_simulated).find(|call| !call.is_lab_method()) {
+            _ if history.untraceable_warning.is_some() => {
+                inconclusive(history.untraceable_warning.clone().unwrap_or_default())
+            }
             // The node calls a method that is not the lab's. The story plays the called node, and has no answer to
             // that.
-            Some(call) => call.custom_call(),
+            Some(call) => call.custom_call_error(),
             None => Ok(()),
         }
     }
 
     /// The check cannot be judged for this reason. If the calls cannot be followed at all, that is the reason.
-    pub fn unknown<T>(&self, why: impl Into<String>) -> Result<T, Objection> {
-        self.sees_all()?;
-        unknown(why)
+    pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
+        self.ensure_traceable()?;
+        inconclusive(reason)
     }
 
     /// The check fails. Its story ends with these claims, one per line. The last one does not hold. Leave `claims`
@@ -278,28 +285,28 @@ impl<'a> Trial<'a> {
     pub fn fail<T>(
         &mut self,
         rule: &'static str,
-        what: impl Into<String>,
+        message: impl Into<String>,
         mut proof: Vec<ProofLine>,
         claims: &str,
-    ) -> Result<T, Objection> {
-        self.sees_all()?;
-        self.tell_time()?;
-        let (mut what, ended) = (what.into(), self.ended());
-        let reason = ended.filter(|node| !what.starts_with(&format!("{node} exits")));
+    ) -> Result<T, CheckError> {
+        self.ensure_traceable()?;
+        self.record_elapsed()?;
+        let (mut message, exited) = (message.into(), self.exited_node());
+        let reason = exited.filter(|node| !message.starts_with(&format!("{node} exits")));
         let reason = reason.map(|node| format!("{node} exited unexpectedly"));
-        if let Some(reason) = reason.or_else(|| self.world.history.other_port.clone()) {
-            what = format!("{what}: {reason}");
+        if let Some(reason) = reason.or_else(|| self.world.history.wrong_port_warning.clone()) {
+            message = format!("{message}: {reason}");
         }
-        proof.extend(self.exception(|node| ended.is_none_or(|ended| ended == node)));
-        proof.sort_by(|one, other| one.at.total_cmp(&other.at));
+        proof.extend(self.last_exception(|node| exited.is_none_or(|exited| exited == node)));
+        proof.sort_by(|a, b| a.at.total_cmp(&b.at));
         let claims = claims.lines().map(str::to_string);
-        fail(rule, what, proof, self.story.iter().cloned().chain(claims).collect())
+        fail(rule, message, proof, self.story.iter().cloned().chain(claims).collect())
     }
 
     /// Whether a line was printed that meets the condition on its node, its time and its text.
-    pub fn prints(&self, is_one: impl Fn(NodeId, f64, &str) -> bool) -> bool {
+    pub fn has_printed(&self, predicate: impl Fn(NodeId, f64, &str) -> bool) -> bool {
         self.world.history.events.iter().any(|(at, event)| match event {
-            RunEvent::Printed(node, text) => is_one(*node, *at, text),
+            RunEvent::Printed(node, text) => predicate(*node, *at, text),
             _ => false,
         })
     }
@@ -309,24 +316,24 @@ impl<'a> Trial<'a> {
     }
 
     /// The last exception of these nodes.
-    pub fn exception(&self, of: impl Fn(NodeId) -> bool) -> Option<ProofLine> {
-        self.printed(|event| match event {
-            RunEvent::Raised(node, raised) if of(*node) => Some((*node, raised.text.clone())),
+    pub fn last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<ProofLine> {
+        self.find_last_output(|event| match event {
+            RunEvent::Raised(node, raised) if filter(*node) => Some((*node, raised.text.clone())),
             _ => None,
         })
     }
 
     /// The last line that this node has printed.
-    pub fn last_line(&self, of: NodeId) -> Option<ProofLine> {
-        self.printed(|event| match event {
-            RunEvent::Printed(node, text) if *node == of => Some((*node, text.clone())),
+    pub fn last_line(&self, wanted_node: NodeId) -> Option<ProofLine> {
+        self.find_last_output(|event| match event {
+            RunEvent::Printed(node, text) if *node == wanted_node => Some((*node, text.clone())),
             _ => None,
         })
     }
 
-    fn printed(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<ProofLine> {
-        let mut all = self.world.history.events.iter().rev();
-        let (at, (node, text)) = all.find_map(|(at, event)| Some((*at, find(event)?)))?;
+    fn find_last_output(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<ProofLine> {
+        let mut events = self.world.history.events.iter().rev();
+        let (at, (node, text)) = events.find_map(|(at, event)| Some((*at, find(event)?)))?;
         Some(ProofLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", line: None })
     }
 }

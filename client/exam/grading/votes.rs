@@ -3,148 +3,155 @@
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
-use super::result::{CheckResult, Objection};
-use super::start::serving;
-use super::trial::{ELECTION, Trial};
+use super::result::{CheckError, CheckResult};
+use super::start::start_trial;
+use super::trial::{ELECTION_LIMIT, Trial};
 use crate::exam::student::history::Exchange;
 use crate::exam::student::world::World;
 
 /// The student's node, if the exam answers for the two others.
-pub const OWN: NodeId = NodeId(1);
-pub const REFUSE: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
+pub const STUDENT_NODE: NodeId = NodeId(1);
+pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// So many heartbeats come between an election and the next vote request: two for each follower.
-const HEARTBEATS: usize = 4;
+const HEARTBEATS_TO_AWAIT: usize = 4;
 
-const NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
+const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
   What does request_vote() do with its stored vote when it sees a newer term?";
-const OLD_TERM: &str = "A vote for an older term is refused.
+const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
 /// Asks for a vote. If the answer is a text or a list, for instance, the check cannot be judged.
-fn ask(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, Objection> {
-    let asked = trial.ask_for_a_vote(OWN, term, candidate)?;
-    match &asked.answer {
+fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
+    let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
+    match &call.response {
         // An exception or no answer counts as a refusal.
         None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
-            Ok(asked)
+            Ok(call)
         }
-        _ => asked.custom_call(),
+        _ => call.custom_call_error(),
     }
 }
 
 /// Starts a node that gives its vote in term 5 to node_2. That is the first call that it gets.
-fn voter(world: &mut World) -> Result<(Trial<'_>, Exchange), Objection> {
-    let mut trial = serving(world, &REFUSE)?;
-    let first = ask(&mut trial, 5, 2)?;
-    if first.is_yes() { Ok((trial, first)) } else { trial.unknown(format!("no first vote: {first}")) }
+fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
+    let mut trial = start_trial(world, &PEERS_REFUSE_VOTES)?;
+    let first = request_vote(&mut trial, 5, 2)?;
+    if first.is_truthy() { Ok((trial, first)) } else { trial.inconclusive(format!("no first vote: {first}")) }
 }
 
 /// Ends the check without a verdict if the node does not answer vote requests as the lab's nodes do. Some nodes answer
 /// later, with a call: this waits 1 s, so that [`Trial::fail`] sees that call.
-pub fn answers_votes(trial: &mut Trial) -> Result<(), Objection> {
-    if trial.ended().is_some() {
+pub fn ensure_lab_vote_responses(trial: &mut Trial) -> Result<(), CheckError> {
+    if trial.exited_node().is_some() {
         return Ok(());
     }
-    trial.aside(|trial| {
-        ask(trial, 99, 2)?;
+    trial.off_story(|trial| {
+        request_vote(trial, 99, 2)?;
         trial.sleep(1.0)
     })
 }
 
 /// Ends the check without a verdict if the node's own vote request does not begin with the term. The lab's requests do,
 /// and ours: such a node misunderstands them.
-fn term_comes_first(trial: &mut Trial) -> Result<(), Objection> {
-    let own = Value::Int(OWN.0 as i64);
-    trial.aside(|trial| match vote_requests(trial, 0.0).as_deref() {
-        Ok([asked, ..]) => match &asked.call.params[..] {
-            [first @ Value::Int(_), .., last] if *first != own || *last == own => Ok(()),
-            _ => asked.custom_call(),
+fn ensure_term_comes_first(trial: &mut Trial) -> Result<(), CheckError> {
+    let own_id = Value::Int(STUDENT_NODE.0 as i64);
+    trial.off_story(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
+        Ok([request, ..]) => match &request.request.params[..] {
+            [first @ Value::Int(_), .., last] if *first != own_id || *last == own_id => Ok(()),
+            _ => request.custom_call_error(),
         },
         _ => Ok(()),
     })
 }
 
-fn votes_once(trial: &mut Trial) -> Result<(), Objection> {
-    let Some(found) = trial.world.history.two_votes(OWN) else { return Ok(()) };
-    term_comes_first(trial)?;
-    trial.fail(found.rule, found.what, found.proof, "")
+fn expect_single_vote(trial: &mut Trial) -> Result<(), CheckError> {
+    let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
+    ensure_term_comes_first(trial)?;
+    trial.fail(violation.rule, violation.message, violation.proof, "")
 }
 
 pub fn votes(world: &mut World) -> CheckResult {
-    let holds = before_an_election(world)?;
-    after_an_election(world)?;
-    Ok(holds)
+    let summary = check_before_election(world)?;
+    check_after_election(world)?;
+    Ok(summary)
 }
 
-fn before_an_election(world: &mut World) -> CheckResult {
-    let (mut trial, first) = voter(world)?;
-    let second = ask(&mut trial, 5, 3)?;
-    votes_once(&mut trial)?;
+fn check_before_election(world: &mut World) -> CheckResult {
+    let (mut trial, first) = start_as_voter(world)?;
+    let second = request_vote(&mut trial, 5, 3)?;
+    expect_single_vote(&mut trial)?;
     for term in [6, 7] {
-        let new = ask(&mut trial, term, 3)?;
-        if !new.is_yes() {
-            term_comes_first(&mut trial)?;
+        let new = request_vote(&mut trial, term, 3)?;
+        if !new.is_truthy() {
+            ensure_term_comes_first(&mut trial)?;
             let remark = "nobody else asks in this term: this must be True";
             let proof = vec![first.proof_line(""), second.proof_line(""), new.proof_line(remark)];
-            let claim = format!("see 1: {} = True", new.asks());
-            return trial.fail(NEW_TERM, format!("{OWN} does not vote in term {term}"), proof, &claim);
+            let claim = format!("see 1: {} = True", new.request_text());
+            return trial.fail(
+                RULE_VOTE_IN_NEW_TERM,
+                format!("{STUDENT_NODE} does not vote in term {term}"),
+                proof,
+                &claim,
+            );
         }
     }
     // Both others refuse, so as a candidate it has one vote: its own.
     let since = trial.now();
-    let Ok(asked) = vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
-    term_comes_first(&mut trial)?;
-    let Some(Value::Int(term)) = asked[0].call.params.first() else { return asked[0].custom_call() };
+    let Ok(requests) = wait_for_vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
+    ensure_term_comes_first(&mut trial)?;
+    let Some(Value::Int(term)) = requests[0].request.params.first() else { return requests[0].custom_call_error() };
     // The candidate may still be counting its votes.
     trial.sleep(1.0)?;
-    ask(&mut trial, *term, 2)?;
-    votes_once(&mut trial)?;
+    request_vote(&mut trial, *term, 2)?;
+    expect_single_vote(&mut trial)?;
     Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
 /// Three nodes elect a leader, which sends some heartbeats. Then each node gets another vote request of that term.
-fn after_an_election(world: &mut World) -> Result<(), Objection> {
-    let mut trial = serving(world, &[])?;
+fn check_after_election(world: &mut World) -> Result<(), CheckError> {
+    let mut trial = start_trial(world, &[])?;
     // Other checks judge nodes that elect no leader, or that end.
-    let Some(leader) = trial.leader()? else { return Ok(()) };
+    let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
-    trial.wait(ELECTION, |trial| trial.calls(since, Exchange::is_beat).len() >= HEARTBEATS)?;
-    let request = trial.calls(0.0, |call| call.is_vote() && call.caller() == Some(leader)).pop();
+    trial.wait(ELECTION_LIMIT, |trial| trial.calls(since, Exchange::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT)?;
+    let request = trial.calls(0.0, |call| call.is_vote_request() && call.caller() == Some(leader)).pop();
     let (Some(&Value::Int(term @ 0..)), &[one, other], None) =
-        (request.and_then(|call| call.call.params.first()), &trial.others(leader)[..], trial.ended())
+        (request.and_then(|call| call.request.params.first()), &trial.others(leader)[..], trial.exited_node())
     else {
         return Ok(());
     };
     for (voter, candidate) in [(one, other), (other, one), (leader, one)] {
-        trial.ask_for_a_vote(voter, term, candidate.0)?;
-        if let Some(found) = trial.world.history.two_votes(voter) {
-            return trial.fail(found.rule, found.what, found.proof, "");
+        trial.request_vote(voter, term, candidate.0)?;
+        if let Some(violation) = trial.world.history.check_double_vote(voter) {
+            return trial.fail(violation.rule, violation.message, violation.proof, "");
         }
     }
     Ok(())
 }
 
 /// Waits until the node is a candidate: both others have answered its vote requests. Returns these requests.
-pub fn vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, Objection> {
-    let asked = |trial: &Trial| {
-        trial.calls(since, |call| call.is_vote() && call.ended.is_some()).into_iter().cloned().collect()
+pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, CheckError> {
+    let requests = |trial: &Trial| {
+        trial.calls(since, |call| call.is_vote_request() && call.ended_at.is_some()).into_iter().cloned().collect()
     };
-    match trial.wait_for_election(|trial| Vec::len(&asked(trial)) >= 2)? {
-        true => Ok(asked(trial)),
-        false => trial.unknown(format!("it does not ask both others for a vote in {:.0} s", trial.election_limit())),
+    match trial.wait_for_election(|trial| Vec::len(&requests(trial)) >= 2)? {
+        true => Ok(requests(trial)),
+        false => {
+            trial.inconclusive(format!("it does not ask both others for a vote in {:.0} s", trial.election_limit()))
+        }
     }
 }
 
 /// This is a note: the lab's template does not ask for it.
 pub fn old_term(world: &mut World) -> CheckResult {
-    let (mut trial, first) = voter(world)?;
-    trial.claim("see 1: request_vote(5, 2) = True")?;
-    let old = ask(&mut trial, 3, 3)?;
-    if old.is_yes() {
-        term_comes_first(&mut trial)?;
+    let (mut trial, first) = start_as_voter(world)?;
+    trial.add_claim("see 1: request_vote(5, 2) = True")?;
+    let old = request_vote(&mut trial, 3, 3)?;
+    if old.is_truthy() {
+        ensure_term_comes_first(&mut trial)?;
         let proof = vec![first.proof_line(""), old.proof_line("an older term")];
-        let what = format!("{OWN} votes in term 3 after term 5");
-        return trial.fail(OLD_TERM, what, proof, "never 1: request_vote(3, 3) = True");
+        let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
+        return trial.fail(RULE_REJECT_OLD_TERM, message, proof, "never 1: request_vote(3, 3) = True");
     }
     Ok("no vote for an older term".to_string())
 }

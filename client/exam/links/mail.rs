@@ -1,76 +1,77 @@
 //! Restores links that a mail program has wrapped across lines, or that a mail filter has rewritten as redirects.
 
-use crate::stories::link::{decoded, decoded_bytes};
+use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 use crate::terminal::width::columns_of;
 
 /// The most lines into which a link may be broken.
-pub const MOST_PIECES: usize = 2000;
+pub const MAX_WRAPPED_LINES: usize = 2000;
 /// Mail programs break a line at a width in this range. Quoted-printable allows 76 (RFC 2045 §6.7).
-pub const WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
+pub const WRAP_WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
 /// The most filters that a link may have passed.
-const MOST_FILTERS: usize = 8;
+const MAX_NESTED_FILTERS: usize = 8;
 /// The alphabet of base64url (RFC 4648 §5).
 const BASE64: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 /// The characters that end a filter's link in a mail, a table or a web page.
-const ENDS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
+const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
 /// The lines of the text that are not empty, with the original link in place of each filter's link.
 pub fn lines(text: &str) -> Vec<String> {
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-    let (mut whole, mut rest) = (Vec::new(), &lines[..]);
+    let (mut joined, mut rest) = (Vec::new(), &lines[..]);
     while let Some(first) = rest.first() {
-        let (line, pieces) = quoted_printable(rest).or_else(|| broken_link(rest)).unwrap_or((first.to_string(), 1));
-        whole.push(line.split_inclusive(ENDS).map(unfiltered).collect());
-        rest = &rest[pieces..];
+        let (line, parts) =
+            join_quoted_printable(rest).or_else(|| join_wrapped_link(rest)).unwrap_or((first.to_string(), 1));
+        joined.push(line.split_inclusive(LINK_TERMINATORS).map(unwrap_filter_links).collect());
+        rest = &rest[parts..];
     }
-    whole
+    joined
 }
 
 /// The width at which the first line may have been broken. Programs count bytes, characters or columns, which differ
 /// if it has a name like Jürgen. The next piece of a link is plain ASCII.
-fn width(lines: &[&str]) -> usize {
-    let is_as_next = |width: &usize| lines.get(1).is_some_and(|next| next.len() == *width);
-    [lines[0].len(), columns_of(lines[0])].into_iter().find(is_as_next).unwrap_or(lines[0].chars().count())
+fn wrap_width(lines: &[&str]) -> usize {
+    let matches_next = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
+    [lines[0].len(), columns_of(lines[0])].into_iter().find(matches_next).unwrap_or(lines[0].chars().count())
 }
 
 /// Decodes a name in quoted-printable, like `J=C3=BCrgen`. A text like `group=C1` could be Latin-1 with one code. So
-/// that counts only if the name is known to be `from_a_mail`.
-pub fn decoded_name(name: &str, from_a_mail: bool) -> String {
-    let is_latin = |bytes: &[u8]| from_a_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
-    match String::from_utf8(decoded_bytes(name.as_bytes(), b'=')) {
+/// that counts only if the name is known to be `is_mail`.
+pub fn decode_name(name: &str, is_mail: bool) -> String {
+    let is_latin = |bytes: &[u8]| is_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
+    match String::from_utf8(decode_escaped_bytes(name.as_bytes(), b'=')) {
         Ok(text) if name.is_ascii() && !text.is_ascii() => text,
-        Err(not) if name.is_ascii() && is_latin(not.as_bytes()) => {
-            not.as_bytes().iter().copied().map(char::from).collect()
+        Err(error) if name.is_ascii() && is_latin(error.as_bytes()) => {
+            error.as_bytes().iter().copied().map(char::from).collect()
         }
         _ => name.to_string(),
     }
 }
 
 /// Has quoted-printable broken a line of this text?
-pub fn is_encoded(text: &str) -> bool {
-    text.lines().any(|line| line.ends_with('=') && WIDTHS.contains(&line.len()))
+pub fn has_soft_breaks(text: &str) -> bool {
+    text.lines().any(|line| line.ends_with('=') && WRAP_WIDTHS.contains(&line.len()))
 }
 
 /// The first line and the number of its pieces, if quoted-printable has broken it: each piece but the last ends with
 /// `=`. A link may end with `=`, too. Then the next line is another student's, and must not be joined.
-fn quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
-    let (width, mut is_encoded, mut line) = (width(lines), true, String::new());
-    for (at, piece) in lines.iter().enumerate() {
+fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
+    let (wrap_width, mut is_encoded, mut line) = (wrap_width(lines), true, String::new());
+    for (at, part) in lines.iter().enumerate() {
         let next = lines.get(at + 1).copied().unwrap_or_default();
-        let before = piece.strip_suffix('=').filter(|before| {
+        let before = part.strip_suffix('=').filter(|before| {
             is_encoded &= is_quoted_printable(before, next);
-            let is_long = width >= *WIDTHS.start();
-            let is_no_name = next.len() >= *WIDTHS.start();
+            let is_long = wrap_width >= *WRAP_WIDTHS.start();
+            let is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
             match at {
-                0 if has_a_link("", before) && has_a_link(before, next) => false,
-                0 if is_encoded && is_long && (WIDTHS.contains(&width) || is_no_name) => true,
+                0 if starts_new_link("", before) && starts_new_link(before, next) => false,
+                0 if is_encoded && is_long && (WRAP_WIDTHS.contains(&wrap_width) || is_too_long_for_name) => true,
                 // Some programs break lines like this without encoding them. Then the pieces have the same length.
-                0 => next.len() == width && next.ends_with('='),
-                _ => is_encoded || piece.len() == width && !has_a_link(before, next),
+                0 => next.len() == wrap_width && next.ends_with('='),
+                _ => is_encoded || part.len() == wrap_width && !starts_new_link(before, next),
             }
         });
-        line.push_str(before.unwrap_or(piece));
+        line.push_str(before.unwrap_or(part));
         if before.is_none() || next.is_empty() {
             return (at > 0).then_some((line, at + 1));
         }
@@ -79,71 +80,76 @@ fn quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
 }
 
 /// Whether quoted-printable may have written this piece. It writes each `=` as `=3D`, also after `?url` or `&e`.
-fn is_quoted_printable(piece: &str, next: &str) -> bool {
+fn is_quoted_printable(part: &str, next: &str) -> bool {
     let is_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
-    let has_codes = piece.split('=').skip(1).all(|code| code.bytes().take(2).filter(is_digit).count() == 2);
-    let ends_with_parameter = piece.trim_end_matches(|sign: char| sign.is_ascii_alphabetic()).ends_with(['?', '&']);
+    let has_codes = part.split('=').skip(1).all(|code| code.bytes().take(2).filter(is_digit).count() == 2);
+    let ends_with_parameter = part.trim_end_matches(|symbol: char| symbol.is_ascii_alphabetic()).ends_with(['?', '&']);
     has_codes && (!ends_with_parameter || next.contains("=3D"))
 }
 
 /// Whether a new link begins in this line, and not one inside of a filter's link. `before` is the text before the line.
-fn has_a_link(before: &str, line: &str) -> bool {
+fn starts_new_link(before: &str, line: &str) -> bool {
     let starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
     starts.map(|(at, _)| if at == 0 { before } else { &line[..at] }).any(|before| !before.ends_with('_'))
 }
 
 /// The first line and the number of its pieces, if it ends with a filter's link that was broken without a sign. All
 /// pieces but the last have the same length.
-fn broken_link(lines: &[&str]) -> Option<(String, usize)> {
-    let width = width(lines);
-    let is_broken = WIDTHS.contains(&width) || width > *WIDTHS.end() && lines.get(1)?.len() == width;
-    if !is_broken || !has_a_link("", lines[0]) {
+fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
+    let wrap_width = wrap_width(lines);
+    let is_wrapped =
+        WRAP_WIDTHS.contains(&wrap_width) || wrap_width > *WRAP_WIDTHS.end() && lines.get(1)?.len() == wrap_width;
+    if !is_wrapped || !starts_new_link("", lines[0]) {
         return None;
     }
-    let is_piece = |at: &usize| {
+    let is_continuation = |at: &usize| {
         let (before, line) = (lines[at - 1], lines[*at]);
         // A line above a link is the name of the next student.
-        let is_name = lines.get(at + 1).is_some_and(|next| next.starts_with("http") && has_a_link(line, next));
-        (*at == 1 || before.len() == width) && !line.contains([' ', '\t']) && !has_a_link(before, line) && !is_name
+        let is_name = lines.get(at + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
+        (*at == 1 || before.len() == wrap_width)
+            && !line.contains([' ', '\t'])
+            && !starts_new_link(before, line)
+            && !is_name
     };
-    let pieces = 1 + (1..lines.len().min(MOST_PIECES)).take_while(is_piece).count();
-    let line = lines[..pieces].concat();
-    line.rsplit(' ').next().and_then(original).map(|_| (line, pieces))
+    let parts = 1 + (1..lines.len().min(MAX_WRAPPED_LINES)).take_while(is_continuation).count();
+    let line = lines[..parts].concat();
+    line.rsplit(' ').next().and_then(redirect_target).map(|_| (line, parts))
 }
 
 /// The word with the original link, if it has a filter's link.
-fn unfiltered(word: &str) -> String {
-    let link = word.trim_end_matches(ENDS);
-    let Some((begin, inner)) = link.find("http").and_then(|begin| Some((begin, original(&link[begin..])?))) else {
+fn unwrap_filter_links(word: &str) -> String {
+    let link = word.trim_end_matches(LINK_TERMINATORS);
+    let Some((start, inner)) = link.find("http").and_then(|start| Some((start, redirect_target(&link[start..])?)))
+    else {
         return word.to_string();
     };
-    let innermost = std::iter::successors(Some(inner), |link| original(link)).take(MOST_FILTERS).last();
-    format!("{}{}{}", &link[..begin], innermost.unwrap_or_default(), &word[link.len()..])
+    let innermost = std::iter::successors(Some(inner), |link| redirect_target(link)).take(MAX_NESTED_FILTERS).last();
+    format!("{}{}{}", &link[..start], innermost.unwrap_or_default(), &word[link.len()..])
 }
 
 /// The link to which a filter's link redirects. `None`: this is no filter's link.
-fn original(link: &str) -> Option<String> {
+fn redirect_target(link: &str) -> Option<String> {
     // A filter encodes the `#` before the story.
     let inner = link.find("://").filter(|_| !link.contains('#'))? + 1;
-    let begins = ["http", "file"].into_iter().flat_map(|scheme| link[inner..].match_indices(scheme));
-    let begins = begins.map(|(at, _)| inner + at);
-    let begins = begins.filter(|at| ["=", "=3D", "/", "__"].iter().any(|before| link[..*at].ends_with(before)));
+    let starts = ["http", "file"].into_iter().flat_map(|scheme| link[inner..].match_indices(scheme));
+    let starts = starts.map(|(at, _)| inner + at);
+    let starts = starts.filter(|at| ["=", "=3D", "/", "__"].iter().any(|before| link[..*at].ends_with(before)));
     // Another parameter may be a link, too.
     let parameter = link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
-    let begin = begins.filter(|at| Some(*at) > parameter).min()?;
-    let (filter, value) = link.split_at(begin);
+    let start = starts.filter(|at| Some(*at) > parameter).min()?;
+    let (filter, value) = link.split_at(start);
     if filter.ends_with("/v3/__") {
-        return Some(proofpoint_3(value));
+        return Some(decode_proofpoint_v3(value));
     }
     let value = value.split('&').next()?;
     // Proofpoint's version 2 writes `-` for `%`, and `_` for `/`.
     let value = if filter.contains("/v2/url?") { value.replace('-', "%").replace('_', "/") } else { value.to_string() };
-    decoded(value.as_bytes(), b'%').filter(|link| link.contains("://"))
+    decode_escapes(value.as_bytes(), b'%').filter(|link| link.contains("://"))
 }
 
 /// Proofpoint's version 3 is `LINK__;CHARACTERS!!…`, with the characters in base64url. In the link, `*` stands for the
 /// next one of them, `**A` for the next two, `**B` for three, and so on.
-fn proofpoint_3(value: &str) -> String {
+fn decode_proofpoint_v3(value: &str) -> String {
     let Some((link, rest)) = value.rsplit_once("__;") else { return value.to_string() };
     let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64.find(digit)).collect();
     let bit = |at: usize| (digits[at / 6] >> (5 - at % 6)) as u8 & 1;
@@ -169,49 +175,51 @@ fn proofpoint_3(value: &str) -> String {
 pub mod tests {
     use super::*;
 
-    /// The link with `sign` and two hexadecimal digits for each byte that is no letter, no digit, and not in `kept`.
-    fn encoded(link: &str, sign: char, kept: &str) -> String {
+    /// The link with `symbol` and two hexadecimal digits for each byte that is no letter, no digit, and not in `kept`.
+    fn encode(link: &str, symbol: char, kept: &str) -> String {
         let is_kept = |byte: char| byte.is_ascii_alphanumeric() || kept.contains(byte);
-        link.chars().map(|byte| if is_kept(byte) { byte.into() } else { format!("{sign}{:02X}", byte as u8) }).collect()
+        link.chars()
+            .map(|byte| if is_kept(byte) { byte.into() } else { format!("{symbol}{:02X}", byte as u8) })
+            .collect()
     }
 
     fn outlook(link: &str) -> String {
-        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", encoded(link, '%', "._-"))
+        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", encode(link, '%', "._-"))
     }
 
-    fn version_2(link: &str) -> String {
-        format!("https://filter.example/v2/url?u={}&d=DwMFaQ&s=jkl&e=", encoded(link, '-', "./").replace('/', "_"))
+    fn proofpoint_v2(link: &str) -> String {
+        format!("https://filter.example/v2/url?u={}&d=DwMFaQ&s=jkl&e=", encode(link, '-', "./").replace('/', "_"))
     }
 
-    fn version_3(link: &str) -> String {
-        let bits: String = link.matches(['#', '%']).map(|sign| format!("{:08b}", sign.as_bytes()[0])).collect();
+    fn proofpoint_v3(link: &str) -> String {
+        let bits: String = link.matches(['#', '%']).map(|symbol| format!("{:08b}", symbol.as_bytes()[0])).collect();
         let digit = |bits: &[u8]| usize::from_str_radix(&format!("{:0<6}", str::from_utf8(bits).unwrap()), 2).unwrap();
         let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64[digit(bits)..][..1]).collect();
         format!("https://filter.example/v3/__{}__;{digits}!!ABC$", link.replace(['#', '%'], "*"))
     }
 
     /// The link after each filter, and after each pair of filters.
-    pub fn filtered(link: &str) -> Vec<String> {
-        let filters = [outlook, version_2, version_3];
+    pub fn filtered_variants(link: &str) -> Vec<String> {
+        let filters = [outlook, proofpoint_v2, proofpoint_v3];
         let once = filters.map(|filter| filter(link));
         let twice = once.iter().flat_map(|link| filters.map(|filter| filter(link)));
         twice.chain(once.clone()).collect()
     }
 
-    fn broken(line: &str, width: usize, end: &str) -> String {
-        let pieces: Vec<&str> = line.as_bytes().chunks(width).map(|piece| str::from_utf8(piece).unwrap()).collect();
-        pieces.join(&format!("{end}\r\n"))
+    fn wrap(line: &str, wrap_width: usize, end: &str) -> String {
+        let parts: Vec<&str> = line.as_bytes().chunks(wrap_width).map(|part| str::from_utf8(part).unwrap()).collect();
+        parts.join(&format!("{end}\r\n"))
     }
 
     #[test]
-    fn a_line_is_never_joined_with_that_of_the_next_student() {
+    fn never_joins_lines_of_different_students() {
         // With these lengths, each piece of the filter's link is the last one of a line at some time.
         for length in 0..80 {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
             let name = "s".repeat(1 + length / 4);
-            for line in filtered(&link).into_iter().map(|link| format!("{name} {link}")) {
-                let quoted = broken(&line.replace('=', "=3D"), 75, "=");
-                for text in [quoted, broken(&line, 76, ""), line] {
+            for line in filtered_variants(&link).into_iter().map(|link| format!("{name} {link}")) {
+                let quoted = wrap(&line.replace('=', "=3D"), 75, "=");
+                for text in [quoted, wrap(&line, 76, ""), line] {
                     let next = format!("s2 {link}");
                     assert_eq!(lines(&format!("{text}\n{next}")), [format!("{name} {link}"), next], "{text}");
                 }
@@ -230,6 +238,6 @@ pub mod tests {
 
     #[test]
     fn one_code_of_proofpoint_may_stand_for_several_characters() {
-        assert_eq!(proofpoint_3("http://a/*x**Ay__;IyUl!!ABC$"), "http://a/#x%%y");
+        assert_eq!(decode_proofpoint_v3("http://a/*x**Ay__;IyUl!!ABC$"), "http://a/#x%%y");
     }
 }

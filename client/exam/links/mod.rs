@@ -13,28 +13,28 @@ use crate::terminal::container;
 use crate::terminal::output::{Failure, print};
 
 /// The longest list of links, in bytes.
-const MAX_LIST: u64 = 16 * 1024 * 1024;
+const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
 
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
-    print(&check::table(&list(file)?, as_csv))
+    print(&check::format_table(&read_list(file)?, as_csv))
 }
 
 /// Reads a list of links. Its encoding does not matter, since links are plain ASCII.
-fn list(file: &str) -> Result<String, Failure> {
-    let wrong = |error: io::Error| Failure::Usage(format!("{file}: {}", container::why(&error)));
+fn read_list(file: &str) -> Result<String, Failure> {
+    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
     let input: Box<dyn Read> =
-        if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(wrong)?) };
+        if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
     let mut text = Vec::new();
-    in_utf8(input).take(MAX_LIST + 1).read_to_end(&mut text).map_err(wrong)?;
-    if text.len() as u64 > MAX_LIST {
-        return Err(Failure::Usage(format!("{file} is too long: the limit is {MAX_LIST} bytes")));
+    in_utf8(input).take(MAX_LIST_BYTES + 1).read_to_end(&mut text).map_err(usage_error)?;
+    if text.len() as u64 > MAX_LIST_BYTES {
+        return Err(Failure::Usage(format!("{file} is too long: the limit is {MAX_LIST_BYTES} bytes")));
     }
     if text.trim_ascii().is_empty() {
-        return Err(Failure::NotDone(format!(
+        return Err(Failure::Failed(format!(
             "{file} is empty; expected one line per student, with the name and the link"
         )));
     }
     // Older programs save names in Latin-1.
-    let latin = |error: FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
-    Ok(String::from_utf8(text).unwrap_or_else(latin).trim_start_matches('\u{feff}').to_string())
+    let from_latin1 = |error: FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
+    Ok(String::from_utf8(text).unwrap_or_else(from_latin1).trim_start_matches('\u{feff}').to_string())
 }

@@ -3,7 +3,7 @@
 use crate::stories::NamedStory;
 
 /// Links contain these names, so the commands of a story must not change.
-pub const STUDENT: &[NamedStory] = &[
+pub const STUDENT_STORIES: &[NamedStory] = &[
     ("start", include_str!("../../stories/start.txt")),
     ("first-election", include_str!("first-election.txt")),
     ("two-candidates", include_str!("two-candidates.txt")),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use raft_lab::types::NodeId;
 
 use super::history::RunEvent;
-use super::output::LONGEST_LINE;
+use super::output::MAX_LINE_BYTES;
 use super::traceback::{LineKind, Traceback};
 
 /// The output of one node since it was started.
@@ -16,26 +16,26 @@ pub struct HeldOutput {
     home: PathBuf,
     file: PathBuf,
     /// The beginning of a line whose end it has not yet printed.
-    unfinished: Vec<u8>,
+    partial_line: Vec<u8>,
     traceback: Traceback,
     last_exception: Option<String>,
 }
 
 impl HeldOutput {
     pub fn new(node: NodeId, home: PathBuf, file: PathBuf) -> HeldOutput {
-        HeldOutput { node, home, file, unfinished: Vec::new(), traceback: Traceback::default(), last_exception: None }
+        HeldOutput { node, home, file, partial_line: Vec::new(), traceback: Traceback::default(), last_exception: None }
     }
 
     /// Takes more output, and returns the events of the lines that are complete now.
-    pub fn add(&mut self, data: &[u8]) -> Vec<RunEvent> {
-        let mut text = std::mem::take(&mut self.unfinished);
+    pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
+        let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
         let mut events = Vec::new();
-        for line in text.split_inclusive(|byte| *byte == b'\n').flat_map(|line| line.chunks(LONGEST_LINE)) {
-            if line.ends_with(b"\n") || line.len() == LONGEST_LINE {
-                events.extend(self.read(String::from_utf8_lossy(line).trim_end()));
+        for line in text.split_inclusive(|byte| *byte == b'\n').flat_map(|line| line.chunks(MAX_LINE_BYTES)) {
+            if line.ends_with(b"\n") || line.len() == MAX_LINE_BYTES {
+                events.extend(self.parse_line(String::from_utf8_lossy(line).trim_end()));
             } else {
-                self.unfinished = line.to_vec();
+                self.partial_line = line.to_vec();
             }
         }
         events
@@ -43,8 +43,8 @@ impl HeldOutput {
 
     /// Takes text without an end of line as a whole line.
     pub fn flush(&mut self) -> Option<RunEvent> {
-        let text = std::mem::take(&mut self.unfinished);
-        if text.is_empty() { None } else { self.read(&String::from_utf8_lossy(&text)) }
+        let text = std::mem::take(&mut self.partial_line);
+        if text.is_empty() { None } else { self.parse_line(&String::from_utf8_lossy(&text)) }
     }
 
     pub fn last_exception(&self) -> Option<&str> {
@@ -52,7 +52,7 @@ impl HeldOutput {
     }
 
     /// `None`: the line is empty, or part of a traceback that has not ended yet.
-    fn read(&mut self, line: &str) -> Option<RunEvent> {
+    fn parse_line(&mut self, line: &str) -> Option<RunEvent> {
         let copy = self.home.join(self.file.file_name().unwrap_or_default()).display().to_string();
         let text = line.replace(&copy, &self.file.display().to_string()).replace(&self.home.display().to_string(), "~");
         match self.traceback.read(&text, &self.file) {
@@ -63,7 +63,7 @@ impl HeldOutput {
                 self.last_exception = Some(exception.text.clone());
                 Some(RunEvent::Raised(self.node, exception))
             }
-            LineKind::Own | LineKind::Elsewhere => None,
+            LineKind::StudentCode | LineKind::LibraryCode => None,
         }
     }
 }

@@ -14,12 +14,12 @@ use raft_lab::wire::fault::Fault;
 use super::traceback::PrintedException;
 
 /// The longest call or answer that is shown.
-const SHOWN_CHARS: usize = 200;
+const MAX_SHOWN_CHARS: usize = 200;
 /// How many seconds an answer to is_leader() stays valid.
-const FRESH: f64 = 3.0;
+const IS_LEADER_TTL: f64 = 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum Caller {
     Node(NodeId),
     /// The course's client.
     Client,
@@ -31,12 +31,12 @@ pub struct Exchange {
     /// Its place among all calls.
     pub number: usize,
     pub at: f64,
-    pub from: Who,
+    pub from: Caller,
     pub to: NodeId,
-    pub call: MethodCall,
-    pub ended: Option<f64>,
+    pub request: MethodCall,
+    pub ended_at: Option<f64>,
     /// `None`: no answer has come yet, or the call has ended without one.
-    pub answer: Option<MethodResponse>,
+    pub response: Option<MethodResponse>,
 }
 
 #[derive(Clone, Copy)]
@@ -44,11 +44,11 @@ pub enum NodeState {
     Stopped,
     Starting,
     /// Other nodes can call the lab's port. On this machine it has another number.
-    Serves(u16),
+    Serving(u16),
     /// The node listens at localhost alone: other containers could not call it.
-    ServesLocalhost,
+    LocalhostOnly,
     /// A story answers for the node.
-    Played(Manner),
+    Simulated(Manner),
 }
 
 /// A fault of the network in one direction.
@@ -61,9 +61,9 @@ pub enum LinkFault {
 #[derive(Clone, Debug)]
 pub enum RunEvent {
     /// A call was made. Here and below, calls have the number of their [`Exchange`].
-    Called(usize),
+    CallStarted(usize),
     /// A call was answered, or ended without an answer.
-    Ended(usize),
+    CallEnded(usize),
     Started(NodeId),
     Stopped(NodeId),
     Fault(NodeId, Fault),
@@ -73,7 +73,7 @@ pub enum RunEvent {
     /// A held node has called nobody for a long time. The text says so.
     Silent(NodeId, String),
     /// The caller no longer waits for the answer, or the answer was lost.
-    Unheard(usize),
+    ResponseLost(usize),
 }
 
 /// Which line of the page shows something: the node in whose column it stands, its time and its text.
@@ -88,68 +88,68 @@ pub struct LineRef {
 pub struct History {
     pub nodes: BTreeMap<NodeId, NodeState>,
     /// When each node was started last.
-    pub started: BTreeMap<NodeId, f64>,
+    pub started_at: BTreeMap<NodeId, f64>,
     /// When an exception last ended a thread of each node.
-    pub thread_ended: BTreeMap<NodeId, f64>,
+    pub thread_died_at: BTreeMap<NodeId, f64>,
     /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) takes them.
     pub events: Vec<(f64, RunEvent)>,
     /// When a node was last started or stopped, or got a fault. For a pause: when the pause ends.
-    pub disturbed: f64,
+    pub disturbed_at: f64,
     /// Faults from the first node to the second.
-    pub links: BTreeMap<(NodeId, NodeId), LinkFault>,
+    pub link_faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     /// When a split vote was last forced.
-    pub split_vote: Option<f64>,
+    pub split_vote_at: Option<f64>,
     /// The real port for each other port that a node serves: `8000`, or `8000/udp` for datagrams.
     pub ports: HashMap<(NodeId, String), u16>,
     /// The caller and the called node of the next connection from this port.
-    pub callers: HashMap<u16, (NodeId, NodeId)>,
+    pub expected_connections: HashMap<u16, (NodeId, NodeId)>,
     /// A connection to each process, with its port. A byte on it ends the process, and it closes when the process ends.
     pub processes: BTreeMap<NodeId, (u16, TcpStream)>,
     pub calls: Vec<Exchange>,
     /// The size of all calls between nodes.
-    pub bytes: usize,
+    pub call_bytes: usize,
     /// When nodes looked for a stopped one.
-    pub sought: Vec<f64>,
+    pub failed_lookups: Vec<f64>,
     /// A message if a node calls another port than the lab's, and nobody serves it.
-    pub other_port: Option<String>,
+    pub wrong_port_warning: Option<String>,
     /// A message if nodes exchange data in a way that cannot be seen here, like a shared file.
-    pub unseen: Option<String>,
+    pub untraceable_warning: Option<String>,
     /// The imported modules that are not part of Python.
-    pub packages: BTreeSet<String>,
-    pub is_over: bool,
+    pub external_imports: BTreeSet<String>,
+    pub is_shut_down: bool,
 }
 
 impl History {
     /// The call with this number, unless it was deleted.
-    pub fn call(&mut self, number: usize) -> Option<&mut Exchange> {
-        let place = self.calls.binary_search_by_key(&number, |call| call.number).ok()?;
-        self.calls.get_mut(place)
+    pub fn call_mut(&mut self, number: usize) -> Option<&mut Exchange> {
+        let index = self.calls.binary_search_by_key(&number, |call| call.number).ok()?;
+        self.calls.get_mut(index)
     }
 
     /// The newest answer of a node to is_leader(), unless it is old or the node no longer serves.
-    pub fn leader_answer(&self, node: NodeId, now: f64) -> Option<&Exchange> {
-        let started = *self.started.get(&node)?;
-        let newest = self.calls.iter().rev().take_while(|call| call.at > started.max(now - 3.0 * FRESH));
-        let mut newest = newest.filter(|call| call.to == node && call.call.method == "is_leader");
-        let newest = newest.find(|call| call.ended.is_some_and(|ended| ended > now - FRESH))?;
-        let serves = matches!(self.nodes.get(&node), Some(NodeState::Serves(_)));
-        (serves && matches!(newest.answer, Some(MethodResponse::Value(_)))).then_some(newest)
+    pub fn is_leader_response(&self, node: NodeId, now: f64) -> Option<&Exchange> {
+        let started_at = *self.started_at.get(&node)?;
+        let newest = self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
+        let mut newest = newest.filter(|call| call.to == node && call.request.method == "is_leader");
+        let newest = newest.find(|call| call.ended_at.is_some_and(|ended| ended > now - IS_LEADER_TTL))?;
+        let is_serving = matches!(self.nodes.get(&node), Some(NodeState::Serving(_)));
+        (is_serving && matches!(newest.response, Some(MethodResponse::Value(_)))).then_some(newest)
     }
 
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
-        let nodes = self.started.keys().copied();
-        nodes.filter(|node| self.leader_answer(*node, now).is_some_and(Exchange::is_yes)).collect()
+        let nodes = self.started_at.keys().copied();
+        nodes.filter(|node| self.is_leader_response(*node, now).is_some_and(Exchange::is_truthy)).collect()
     }
 
-    pub fn disturb(&mut self, at: f64, what: RunEvent) {
-        let lasts = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &what { lasts.as_secs_f64() } else { 0.0 };
-        self.disturbed = self.disturbed.max(at + lasts);
-        self.events.push((at, what));
+    pub fn record_disturbance(&mut self, at: f64, event: RunEvent) {
+        let lasts = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &event { lasts.as_secs_f64() } else { 0.0 };
+        self.disturbed_at = self.disturbed_at.max(at + lasts);
+        self.events.push((at, event));
     }
 
-    pub fn stop(&mut self, node: NodeId, at: f64) {
+    pub fn record_stop(&mut self, node: NodeId, at: f64) {
         if !matches!(self.nodes.insert(node, NodeState::Stopped), None | Some(NodeState::Stopped)) {
-            self.disturb(at, RunEvent::Stopped(node));
+            self.record_disturbance(at, RunEvent::Stopped(node));
         }
     }
 }
@@ -157,76 +157,76 @@ impl History {
 impl Exchange {
     /// The calling node. If the examiner asks for a vote: the candidate.
     pub fn caller(&self) -> Option<NodeId> {
-        match (self.from, self.call.params.last()) {
-            (Who::Node(node), _) => Some(node),
-            (Who::Examiner, Some(Value::Int(candidate))) => Some(NodeId(u64::try_from(*candidate).ok()?)),
+        match (self.from, self.request.params.last()) {
+            (Caller::Node(node), _) => Some(node),
+            (Caller::Examiner, Some(Value::Int(candidate))) => Some(NodeId(u64::try_from(*candidate).ok()?)),
             _ => None,
         }
     }
 
     /// The answer is true in Python, so the lab's `if node.request_vote(…):` takes it for a yes.
-    pub fn is_yes(&self) -> bool {
-        matches!(&self.answer, Some(MethodResponse::Value(value)) if value.is_true())
+    pub fn is_truthy(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
     }
 
     /// There is an answer other than False.
-    pub fn is_taken(&self) -> bool {
-        matches!(&self.answer, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
+    pub fn is_accepted(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
     }
 
     /// The method returned None. A server sends that only with `allow_none=True`.
-    pub fn returned_nothing(&self) -> bool {
-        matches!(&self.answer, Some(MethodResponse::Fault(why)) if why.contains("cannot marshal None"))
+    pub fn returned_none(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
     }
 
     /// A message if the method ended with an exception. The caller gets an `xmlrpc.client.Fault`.
-    pub fn raises(&self) -> Option<String> {
-        let Some(MethodResponse::Fault(why)) = &self.answer else { return None };
-        let (method, to) = (&self.call.method, self.to);
+    pub fn exception_message(&self) -> Option<String> {
+        let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
+        let (method, to) = (&self.request.method, self.to);
         Some(match self.from {
-            _ if self.returned_nothing() => format!("{method}() of {to} returns nothing: it must return True or False"),
+            _ if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
             // Python's server answers so if the node has not registered the method.
-            Who::Node(from) if why.contains("is not supported") => {
+            Caller::Node(from) if reason.contains("is not supported") => {
                 format!("{from} calls {method}(), which {to} does not have")
             }
             _ => format!("{method}() of {to} raises an exception"),
         })
     }
 
-    pub fn is_vote(&self) -> bool {
-        self.call.method == "request_vote"
+    pub fn is_vote_request(&self) -> bool {
+        self.request.method == "request_vote"
     }
 
     /// Each call between nodes counts as a heartbeat, except vote requests and is_leader().
-    pub fn is_beat(&self) -> bool {
-        !self.is_vote() && self.call.method != "is_leader"
+    pub fn is_heartbeat(&self) -> bool {
+        !self.is_vote_request() && self.request.method != "is_leader"
     }
 
     /// Only a leader makes such a call. A node that accepts it is a follower.
-    pub fn leads(&self) -> bool {
-        let name = self.call.method.to_lowercase();
+    pub fn implies_leadership(&self) -> bool {
+        let name = self.request.method.to_lowercase();
         name.contains("heartbeat") || name.contains("append")
     }
 
     /// The lab's template has this method.
-    pub fn is_of_the_lab(&self) -> bool {
-        ["request_vote", "heartbeat", "is_leader", "leader_receive_log"].contains(&self.call.method.as_str())
+    pub fn is_lab_method(&self) -> bool {
+        ["request_vote", "heartbeat", "is_leader", "leader_receive_log"].contains(&self.request.method.as_str())
     }
 
     /// The call differs from those of the lab's template. So the exam cannot answer it, nor find a string in it.
     pub fn is_custom(&self) -> bool {
-        let plain = match self.call.method.as_str() {
-            "request_vote" => self.call.params.len() == 2,
-            "heartbeat" => matches!(self.call.params[..], [Value::Text(_) | Value::Nil]),
+        let is_standard = match self.request.method.as_str() {
+            "request_vote" => self.request.params.len() == 2,
+            "heartbeat" => matches!(self.request.params[..], [Value::Text(_) | Value::Nil]),
             method => method == "is_leader",
         };
-        !plain
-            || matches!(self.answer, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
+        !is_standard
+            || matches!(self.response, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
     }
 
     /// Names the call that the lab has in place of this one.
-    pub fn of_the_lab(&self) -> &'static str {
-        match self.call.method.as_str() {
+    pub fn expected_signature(&self) -> &'static str {
+        match self.request.method.as_str() {
             "request_vote" => "the lab's call is request_vote(TERM, CANDIDATE), and returns True or False",
             "heartbeat" => "the lab's call is heartbeat(ENTRY), and returns True or False",
             _ => "the lab's calls are request_vote(TERM, CANDIDATE) and heartbeat(ENTRY)",
@@ -234,62 +234,62 @@ impl Exchange {
     }
 
     pub fn carries(&self, text: &str) -> bool {
-        self.has_text(&|own| own.contains(text))
+        self.any_text(&|content| content.contains(text))
     }
 
-    /// Whether a parameter contains a text for which `is_one` is true.
-    pub fn has_text(&self, is_one: &dyn Fn(&str) -> bool) -> bool {
-        fn holds(value: &Value, is_one: &dyn Fn(&str) -> bool) -> bool {
+    /// Whether a parameter contains a text for which `predicate` is true.
+    pub fn any_text(&self, predicate: &dyn Fn(&str) -> bool) -> bool {
+        fn contains_match(value: &Value, predicate: &dyn Fn(&str) -> bool) -> bool {
             match value {
-                Value::Text(own) | Value::Other(own) => is_one(own),
-                Value::List(items) => items.iter().any(|item| holds(item, is_one)),
-                Value::Struct(members) => members.iter().any(|(_, value)| holds(value, is_one)),
+                Value::Text(content) | Value::Other(content) => predicate(content),
+                Value::List(items) => items.iter().any(|item| contains_match(item, predicate)),
+                Value::Struct(members) => members.iter().any(|(_, value)| contains_match(value, predicate)),
                 _ => false,
             }
         }
-        self.call.params.iter().any(|value| holds(value, is_one))
+        self.request.params.iter().any(|value| contains_match(value, predicate))
     }
 
-    pub fn asks(&self) -> String {
-        cut(&self.call.to_string(), SHOWN_CHARS)
+    pub fn request_text(&self) -> String {
+        cut(&self.request.to_string(), MAX_SHOWN_CHARS)
     }
 
-    pub fn answer_text(&self) -> String {
-        let words = match &self.answer {
+    pub fn response_text(&self) -> String {
+        let text = match &self.response {
             Some(MethodResponse::Value(value)) => value.to_string(),
-            Some(MethodResponse::Fault(_)) if self.returned_nothing() => "None, which XML-RPC cannot send".to_string(),
+            Some(MethodResponse::Fault(_)) if self.returned_none() => "None, which XML-RPC cannot send".to_string(),
             // Python's server writes `<class 'ValueError'>:why`.
-            Some(MethodResponse::Fault(why)) => {
-                let why = why.lines().last().unwrap_or_default();
-                let named = why.strip_prefix("<class '").and_then(|why| why.split_once("'>:"));
-                let (name, why) = named.unwrap_or(("exception", why));
-                format!("{name}: {}", plain(why))
+            Some(MethodResponse::Fault(reason)) => {
+                let reason = reason.lines().last().unwrap_or_default();
+                let named = reason.strip_prefix("<class '").and_then(|reason| reason.split_once("'>:"));
+                let (name, reason) = named.unwrap_or(("exception", reason));
+                format!("{name}: {}", plain(reason))
             }
-            None => if self.ended.is_some() { "no answer" } else { "no answer yet" }.to_string(),
+            None => if self.ended_at.is_some() { "no answer" } else { "no answer yet" }.to_string(),
         };
-        cut(&words, SHOWN_CHARS)
+        cut(&text, MAX_SHOWN_CHARS)
     }
 
     /// The line of the page in the column of the caller: the call without its answer.
-    pub fn asked(&self, lane: NodeId) -> LineRef {
-        LineRef { lane, at: self.at, text: format!("{lane} {}", self.asks()) }
+    pub fn request_line(&self, lane: NodeId) -> LineRef {
+        LineRef { lane, at: self.at, text: format!("{lane} {}", self.request_text()) }
     }
 
     /// The line of the page in the column of the called node: the call with its answer.
-    pub fn answered(&self) -> LineRef {
-        let text = format!("{} {} = {}", self.to, self.asks(), self.answer_text());
-        LineRef { lane: self.to, at: self.ended.unwrap_or(self.at), text }
+    pub fn response_line(&self) -> LineRef {
+        let text = format!("{} {} = {}", self.to, self.request_text(), self.response_text());
+        LineRef { lane: self.to, at: self.ended_at.unwrap_or(self.at), text }
     }
 
     /// The line of the page in this column.
     pub fn line(&self, lane: NodeId) -> LineRef {
-        if self.caller() == Some(lane) && lane != self.to { self.asked(lane) } else { self.answered() }
+        if self.caller() == Some(lane) && lane != self.to { self.request_line(lane) } else { self.response_line() }
     }
 
     /// The string that the client appends with this call.
-    pub fn text(&self) -> Option<&str> {
-        let [Value::Text(text)] = &self.call.params[..] else { return None };
-        (self.call.method == "leader_receive_log").then_some(text)
+    pub fn appended_text(&self) -> Option<&str> {
+        let [Value::Text(appended_text)] = &self.request.params[..] else { return None };
+        (self.request.method == "leader_receive_log").then_some(appended_text)
     }
 }
 
@@ -297,10 +297,10 @@ impl Exchange {
 impl fmt::Display for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.from {
-            Who::Node(node) => write!(f, "{node}")?,
-            Who::Client => f.write_str("client")?,
-            Who::Examiner => f.write_str("  exam")?,
+            Caller::Node(node) => write!(f, "{node}")?,
+            Caller::Client => f.write_str("client")?,
+            Caller::Examiner => f.write_str("  exam")?,
         }
-        write!(f, " → {}  {} = {}", self.to, self.asks(), self.answer_text())
+        write!(f, " → {}  {} = {}", self.to, self.request_text(), self.response_text())
     }
 }

@@ -11,11 +11,11 @@ pub struct HttpMessage {
     /// The body, decoded if it came in chunks.
     pub body: Vec<u8>,
     /// More messages may follow on the same connection.
-    pub goes_on: bool,
+    pub keep_alive: bool,
 }
 
 /// The length of a body, from the head.
-enum Length {
+enum BodyLength {
     Unknown,
     Known(usize),
     Chunked,
@@ -25,52 +25,52 @@ impl HttpMessage {
     /// A new message, like those of Python's client and server.
     pub fn new(line: &str, body: &str) -> HttpMessage {
         let head = format!("{line}\r\nContent-Type: text/xml\r\nContent-Length: {}\r\n\r\n", body.len());
-        HttpMessage { bytes: format!("{head}{body}").into_bytes(), body: body.into(), goes_on: false }
+        HttpMessage { bytes: format!("{head}{body}").into_bytes(), body: body.into(), keep_alive: false }
     }
 
     /// The next message; `None` at the end of the connection.
     pub fn read(source: &mut impl BufRead) -> io::Result<Option<HttpMessage>> {
         let mut bytes = Vec::new();
-        let (mut length, mut closes) = (Length::Unknown, false);
+        let (mut length, mut closes) = (BodyLength::Unknown, false);
         loop {
             let start = bytes.len();
-            let line = add_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
+            let line = append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
             match line.split_once(':') {
-                _ if !line.ends_with('\n') => return if start == 0 { Ok(None) } else { Err(cut_off()) },
+                _ if !line.ends_with('\n') => return if start == 0 { Ok(None) } else { Err(truncated_error()) },
                 _ if line.trim().is_empty() => break,
                 Some(("content-length", value)) => {
-                    length = value.trim().parse().map_or(Length::Unknown, Length::Known);
+                    length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
                 }
-                Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = Length::Chunked,
+                Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
                 Some(("connection", value)) => closes = value.trim() == "close",
                 _ if start > 0 => {}
                 _ => {
                     closes = line.contains("http/1.0");
                     // An answer without a body.
                     if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
-                        length = Length::Known(0);
+                        length = BodyLength::Known(0);
                     }
                 }
             }
         }
-        let head = bytes.len();
+        let head_len = bytes.len();
         let (body, is_open) = match length {
-            Length::Chunked => (add_chunks(source, &mut bytes)?, true),
-            Length::Known(length) => {
+            BodyLength::Chunked => (append_chunks(source, &mut bytes)?, true),
+            BodyLength::Known(length) => {
                 source.take(length.min(MAX_BODY) as u64).read_to_end(&mut bytes)?;
-                if bytes.len() - head < length {
-                    return Err(cut_off());
+                if bytes.len() - head_len < length {
+                    return Err(truncated_error());
                 }
-                (bytes[head..].to_vec(), true)
+                (bytes[head_len..].to_vec(), true)
             }
             // An answer without a length ends with its connection. A request without one has no body.
-            Length::Unknown if bytes.starts_with(b"HTTP/") => {
+            BodyLength::Unknown if bytes.starts_with(b"HTTP/") => {
                 source.take(MAX_BODY as u64).read_to_end(&mut bytes)?;
-                (bytes[head..].to_vec(), false)
+                (bytes[head_len..].to_vec(), false)
             }
-            Length::Unknown => (Vec::new(), true),
+            BodyLength::Unknown => (Vec::new(), true),
         };
-        Ok(Some(HttpMessage { bytes, body, goes_on: is_open && !closes }))
+        Ok(Some(HttpMessage { bytes, body, keep_alive: is_open && !closes }))
     }
 
     /// The bytes of this request without its header `Accept-Encoding`. With it, Python's server compresses a long
@@ -86,7 +86,7 @@ impl HttpMessage {
     }
 
     /// The XML-RPC call in this request. Any other request becomes a call like `POST /vote(BODY)`.
-    pub fn call(&self) -> MethodCall {
+    pub fn to_method_call(&self) -> MethodCall {
         MethodCall::read(&self.body).unwrap_or_else(|_| {
             let line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
             let method = String::from_utf8_lossy(line).split(" HTTP").next().unwrap_or_default().to_string();
@@ -95,33 +95,33 @@ impl HttpMessage {
     }
 }
 
-/// Reads a line, and adds it to the bytes, which may have up to `most`.
-fn add_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, most: usize) -> io::Result<String> {
+/// Reads a line, and adds it to the bytes, which may have up to `limit`.
+fn append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: usize) -> io::Result<String> {
     let start = bytes.len();
-    source.by_ref().take(most.saturating_sub(start) as u64).read_until(b'\n', bytes)?;
+    source.by_ref().take(limit.saturating_sub(start) as u64).read_until(b'\n', bytes)?;
     Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
 }
 
 /// Reads a body in chunks (RFC 9112 §7.1), and adds it to the bytes. Returns the decoded body.
-fn add_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
-    let (mut body, most) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
+fn append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
+    let (mut body, limit) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
     loop {
-        let line = add_line(source, bytes, most)?;
+        let line = append_line(source, bytes, limit)?;
         let size = line.split(';').next().unwrap_or_default().trim();
         let size = usize::from_str_radix(size, 16).ok().filter(|size| *size <= MAX_BODY - body.len());
-        let size = size.ok_or_else(cut_off)?;
+        let size = size.ok_or_else(truncated_error)?;
         if size == 0 {
             break;
         }
         let start = bytes.len();
         source.by_ref().take(size as u64).read_to_end(bytes)?;
         body.extend_from_slice(&bytes[start..]);
-        add_line(source, bytes, most)?;
+        append_line(source, bytes, limit)?;
     }
-    while !add_line(source, bytes, most)?.trim().is_empty() {}
+    while !append_line(source, bytes, limit)?.trim().is_empty() {}
     Ok(body)
 }
 
-fn cut_off() -> io::Error {
+fn truncated_error() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "a message without its end")
 }

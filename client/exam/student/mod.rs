@@ -22,4 +22,4 @@ pub mod world;
 
 use raft_lab::types::NodeId;
 
-pub const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub const ALL_NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];

@@ -7,54 +7,54 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::text::{TimeOfDay, cut, quote};
 use raft_lab::types::{EntryId, NodeId};
 
-use super::history::{Exchange, History, LineRef, RunEvent, Who};
-use super::rules::BrokenRule;
+use super::history::{Caller, Exchange, History, LineRef, RunEvent};
+use super::rules::Violation;
 use super::traceback::PrintedException;
-use crate::page::line::{Lane, TapeLine, fault_causes, link, of_day, of_fault};
+use crate::page::line::{Lane, TapeLine, cause_link, fault_causes, fault_members, millis_of_day};
 use crate::page::note::{self, Outcome};
 use crate::terminal::json::{Json, Members, members};
 
 /// The same call to both other nodes is one line if the second one comes within this time, in seconds.
-const ROUND: f64 = 1.0;
+const CALL_DEDUP_WINDOW: f64 = 1.0;
 /// The same exception of a node has a line only once in this time, in seconds.
-const REPEATS: f64 = 30.0;
+const EXCEPTION_DEDUP_WINDOW: f64 = 30.0;
 /// How many of the client's newest strings are recognized in calls.
-const STRINGS: usize = 100;
+const MAX_TRACKED_STRINGS: usize = 100;
 const FOLLOWER: &str = "FOLLOWER";
 
 /// The clock of each node, if a story moves them one by one. With `client cluster` this is empty.
 #[derive(Default)]
-pub struct Clocks(BTreeMap<NodeId, Vec<Moment>>);
+pub struct Clocks(BTreeMap<NodeId, Vec<ClockSample>>);
 
-struct Moment {
+struct ClockSample {
     /// The time of an event in [`History`], which is common to all nodes.
     at: f64,
     /// The node's own time.
-    own: f64,
-    /// The time on the page. It is `own`, but at least 1 ms after the node's previous moment, because the page finds a
+    local: f64,
+    /// The time on the page. It is `local`, but at least 1 ms after the node's previous moment, because the page finds a
     /// line by its time and text.
-    shown: f64,
+    displayed: f64,
 }
 
 impl Clocks {
-    pub fn set(&mut self, node: NodeId, at: f64, own: f64) {
-        let known = self.0.entry(node).or_default();
-        let next = known.last().map_or(own, |last| last.shown + 0.001);
-        known.push(Moment { at, own, shown: own.max(next) });
+    pub fn set(&mut self, node: NodeId, at: f64, local: f64) {
+        let samples = self.0.entry(node).or_default();
+        let next = samples.last().map_or(local, |last| last.displayed + 0.001);
+        samples.push(ClockSample { at, local, displayed: local.max(next) });
     }
 
-    fn moment(&self, node: NodeId, at: f64) -> Option<&Moment> {
-        let known = self.0.get(&node)?;
-        known[..known.partition_point(|moment| moment.at <= at)].last()
+    fn sample(&self, node: NodeId, at: f64) -> Option<&ClockSample> {
+        let samples = self.0.get(&node)?;
+        samples[..samples.partition_point(|sample| sample.at <= at)].last()
     }
 
     /// The node's own time at this time of the history.
-    pub fn own(&self, node: NodeId, at: f64) -> f64 {
-        self.moment(node, at).map_or(at, |moment| moment.own)
+    pub fn local(&self, node: NodeId, at: f64) -> f64 {
+        self.sample(node, at).map_or(at, |sample| sample.local)
     }
 
-    fn shown(&self, node: NodeId, at: f64) -> f64 {
-        self.moment(node, at).map_or(at, |moment| moment.shown)
+    fn displayed(&self, node: NodeId, at: f64) -> f64 {
+        self.sample(node, at).map_or(at, |sample| sample.displayed)
     }
 }
 
@@ -62,49 +62,51 @@ impl Clocks {
 pub struct PageWriter {
     pub clocks: Clocks,
     /// The time of the last line.
-    pub latest: Duration,
+    pub last_line_time: Duration,
     /// The time of the day at second 0 of the run.
-    began: Duration,
+    start_time: Duration,
     lanes: BTreeMap<NodeId, Lane>,
     /// The last text of each kind, and the time of its line.
-    shown: BTreeMap<(NodeId, Repeated), (String, f64)>,
+    shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
     strings: Vec<String>,
     lines: Vec<TapeLine>,
 }
 
 /// A repeated line of one of these kinds is left out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Repeated {
+enum RepeatKind {
     Call,
     /// An answer that is an exception.
-    Answer,
+    FaultResponse,
     /// A printed exception.
-    Print,
+    PrintedException,
 }
 
-/// The verdict that the page shows: the broken rules, each from [`PageWriter::broken`], and a remark.
-pub fn verdict(broken: Vec<Json>, remark: &str) -> Json {
+/// The verdict that the page shows: the broken rules, each from [`PageWriter::violation_json`], and a remark.
+pub fn verdict_json(broken: Vec<Json>, remark: &str) -> Json {
     members! { lab: true, judged: true, broken: broken, remark: remark }.into()
 }
 
 impl PageWriter {
-    pub fn new(began: Duration) -> PageWriter {
-        PageWriter { latest: began, began, ..PageWriter::default() }
+    pub fn new(start_time: Duration) -> PageWriter {
+        PageWriter { last_line_time: start_time, start_time, ..PageWriter::default() }
     }
 
     /// Takes the new events, and returns their lines.
-    pub fn lines(&mut self, history: &mut History) -> Vec<TapeLine> {
+    pub fn drain_lines(&mut self, history: &mut History) -> Vec<TapeLine> {
         for (at, event) in std::mem::take(&mut history.events) {
             match event {
-                RunEvent::Called(number) => history.call(number).into_iter().for_each(|call| self.called(call)),
-                RunEvent::Ended(number) => {
-                    let Some(call) = history.call(number) else { continue };
-                    self.ended(call);
-                    let failed = || Outcome::Failed(format!("{} says {}", call.to, call.answer_text()));
-                    self.client(call, if call.is_yes() { Outcome::Done(None) } else { failed() });
+                RunEvent::CallStarted(number) => {
+                    history.call_mut(number).into_iter().for_each(|call| self.on_call_started(call))
                 }
-                RunEvent::Unheard(number) => {
-                    history.call(number).into_iter().for_each(|call| self.unheard(call, at));
+                RunEvent::CallEnded(number) => {
+                    let Some(call) = history.call_mut(number) else { continue };
+                    self.on_call_ended(call);
+                    let failed = || Outcome::Failed(format!("{} says {}", call.to, call.response_text()));
+                    self.push_client_line(call, if call.is_truthy() { Outcome::Done(None) } else { failed() });
+                }
+                RunEvent::ResponseLost(number) => {
+                    history.call_mut(number).into_iter().for_each(|call| self.on_response_lost(call, at));
                 }
                 RunEvent::Silent(node, text) => {
                     self.push(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
@@ -115,26 +117,28 @@ impl PageWriter {
                 RunEvent::Started(node) => {
                     self.lanes.remove(&node);
                     self.shown.retain(|(other, _), _| *other != node);
-                    let (none, needs) = (EntryId::default(), vec![self.sign(&format!("start of {node}"), at)]);
+                    let (none, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
                     let held = self.is_held();
                     let data = members! { kind: "start", lab: true, held: held, size: 3, low: 0, high: 0, faults: true, newDisk: true,
                     snapshot: none, last: none, needs: needs };
                     self.push(at, node, &format!("{node} starts"), data);
                 }
                 RunEvent::Stopped(node) => {
-                    let at = self.time(self.clocks.shown(node, at));
-                    self.lines.push(note::lost(at, node, &note::ended("has exited")));
+                    let at = self.wall_time(self.clocks.displayed(node, at));
+                    self.lines.push(note::node_lost(at, node, &note::process_exited("has exited")));
                 }
                 RunEvent::Raised(node, PrintedException { text, .. }) => {
-                    if !self.is_again(node, Repeated::Print, &text, at) {
+                    if !self.is_repeat(node, RepeatKind::PrintedException, &text, at) {
                         let data = members! { kind: "raised", call: &*cut(&text, 200), words: "" };
                         self.push(at, node, &format!("{node} prints {text}"), data);
                     }
                 }
                 RunEvent::Fault(node, fault) => {
                     let words = fault.to_string();
-                    let mut data = of_fault(&words);
-                    data.extend(members! { needs: fault_causes(&words, node, of_day(self.time(at))).to_vec() });
+                    let mut data = fault_members(&words);
+                    data.extend(
+                        members! { needs: fault_causes(&words, node, millis_of_day(self.wall_time(at))).to_vec() },
+                    );
                     self.push(at, node, &format!("{node} fault: {words}"), data);
                 }
             }
@@ -143,10 +147,10 @@ impl PageWriter {
     }
 
     /// A broken rule for the page, with the first and the last line of its proof.
-    pub fn broken(&self, BrokenRule { rule, what, proof }: &BrokenRule) -> Json {
+    pub fn violation_json(&self, Violation { rule, message: what, proof }: &Violation) -> Json {
         let lines: Vec<_> = proof.iter().filter_map(|line| line.line.as_ref()).collect();
         let text = |shown: &&LineRef| {
-            let at = self.time(self.clocks.shown(shown.lane, shown.at));
+            let at = self.wall_time(self.clocks.displayed(shown.lane, shown.at));
             Json::string(format_args!("{} {}", TimeOfDay(at), shown.text))
         };
         let earlier = lines.first().filter(|_| lines.len() > 1).map(text);
@@ -156,13 +160,13 @@ impl PageWriter {
             .into()
     }
 
-    fn time(&self, at: f64) -> Duration {
-        self.began + Duration::from_secs_f64(at)
+    fn wall_time(&self, at: f64) -> Duration {
+        self.start_time + Duration::from_secs_f64(at)
     }
 
-    fn sign(&self, name: &str, at: f64) -> Json {
-        let at = of_day(self.time(at));
-        link(name, at, at)
+    fn cause_at(&self, name: &str, at: f64) -> Json {
+        let at = millis_of_day(self.wall_time(at));
+        cause_link(name, at, at)
     }
 
     fn lane(&mut self, node: NodeId) -> &mut Lane {
@@ -170,80 +174,83 @@ impl PageWriter {
     }
 
     fn push(&mut self, at: f64, node: NodeId, text: &str, data: Members) {
-        let (lane, time) = (*self.lane(node), self.time(self.clocks.shown(node, at)));
-        self.latest = time;
-        self.lines.push(TapeLine::made(time, lane, text, data));
+        let (lane, time) = (*self.lane(node), self.wall_time(self.clocks.displayed(node, at)));
+        self.last_line_time = time;
+        self.lines.push(TapeLine::synthetic(time, lane, text, data));
     }
 
     /// The client's string in this call, in quotes. Empty: the call has none.
-    fn words(&self, call: &Exchange) -> String {
-        let inside = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
-        inside.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
+    fn quoted_string(&self, call: &Exchange) -> String {
+        let carried = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
+        carried.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
     }
 
-    fn called(&mut self, call: &Exchange) {
-        self.strings.extend(call.text().map(str::to_string));
-        self.strings.drain(..self.strings.len().saturating_sub(STRINGS));
-        self.client(call, Outcome::Asked);
-        let Some(from) = call.caller().filter(|_| call.call.method != "is_leader") else { return };
-        let LineRef { at, text, .. } = call.asked(from);
-        if self.is_again(from, Repeated::Call, &text, at) {
+    fn on_call_started(&mut self, call: &Exchange) {
+        self.strings.extend(call.appended_text().map(str::to_string));
+        self.strings.drain(..self.strings.len().saturating_sub(MAX_TRACKED_STRINGS));
+        self.push_client_line(call, Outcome::Pending);
+        let Some(from) = call.caller().filter(|_| call.request.method != "is_leader") else { return };
+        let LineRef { at, text, .. } = call.request_line(from);
+        if self.is_repeat(from, RepeatKind::Call, &text, at) {
             return;
         }
-        let words = self.words(call);
-        let kind = match (call.is_vote(), words.is_empty()) {
+        let words = self.quoted_string(call);
+        let kind = match (call.is_vote_request(), words.is_empty()) {
             (true, _) => "voteSelf",
             (_, true) => "beatSent",
             _ => "passes",
         };
         let lane = self.lane(from);
-        if call.is_vote() {
+        if call.is_vote_request() {
             (lane.role, lane.term) = ("CANDIDATE", lane.term.max(term(call)));
-        } else if call.leads() && std::mem::replace(&mut lane.role, "LEADER") != "LEADER" {
+        } else if call.implies_leadership() && std::mem::replace(&mut lane.role, "LEADER") != "LEADER" {
             self.push(at, from, &format!("{from} leads"), members! { kind: "state", call: "leads" });
         }
-        let first = of_day(self.time(at));
-        let needs = Vec::from_iter((!words.is_empty()).then(|| link(format!("append {words}"), 0, 0)));
-        let data = members! { kind: kind, call: &*call.asks(), words: &*words, votes: 1,
-        shows: vec![link(&text, first, first + 60_000)], needs: needs };
+        let first = millis_of_day(self.wall_time(at));
+        let needs = Vec::from_iter((!words.is_empty()).then(|| cause_link(format!("append {words}"), 0, 0)));
+        let data = members! { kind: kind, call: &*call.request_text(), words: &*words, votes: 1,
+        shows: vec![cause_link(&text, first, first + 60_000)], needs: needs };
         self.push(at, from, &text, data);
     }
 
-    fn is_again(&mut self, node: NodeId, what: Repeated, text: &str, at: f64) -> bool {
-        let (within, at) = (if what == Repeated::Call { ROUND } else { REPEATS }, self.clocks.shown(node, at));
-        let known = self.shown.get(&(node, what)).is_some_and(|(known, shown)| known == text && at < shown + within);
+    fn is_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
+        let (window, at) = (
+            if kind == RepeatKind::Call { CALL_DEDUP_WINDOW } else { EXCEPTION_DEDUP_WINDOW },
+            self.clocks.displayed(node, at),
+        );
+        let known = self.shown.get(&(node, kind)).is_some_and(|(known, shown)| known == text && at < shown + window);
         if !known {
-            self.shown.insert((node, what), (text.to_string(), at));
+            self.shown.insert((node, kind), (text.to_string(), at));
         }
         known
     }
 
-    fn ended(&mut self, call: &Exchange) {
-        let raises = call.raises();
-        if call.call.method == "is_leader" && raises.is_none() {
+    fn on_call_ended(&mut self, call: &Exchange) {
+        let exception = call.exception_message();
+        if call.request.method == "is_leader" && exception.is_none() {
             // The answer has a line only when the node becomes the leader: the question comes every second.
-            if call.is_yes() && std::mem::replace(&mut self.lane(call.to).role, "LEADER") != "LEADER" {
-                let LineRef { at, text, .. } = call.answered();
+            if call.is_truthy() && std::mem::replace(&mut self.lane(call.to).role, "LEADER") != "LEADER" {
+                let LineRef { at, text, .. } = call.response_line();
                 self.push(at, call.to, &text, members! { kind: "state", call: "leads" });
             }
             return;
         }
-        let words = self.words(call);
+        let words = self.quoted_string(call);
         let (from, to) = (call.caller(), call.to);
-        let LineRef { at, text, .. } = call.answered();
-        if raises.is_some() && self.is_again(to, Repeated::Answer, &text, at) {
+        let LineRef { at, text, .. } = call.response_line();
+        if exception.is_some() && self.is_repeat(to, RepeatKind::FaultResponse, &text, at) {
             return;
         }
-        let need = match from {
+        let cause = match from {
             // There is no answer, and the called node may be dead: the line stands in the caller's column.
-            Some(_) if call.answer.is_none() => return self.unheard(call, at),
-            Some(from) => self.sign(&call.asked(from).text, call.at),
-            None => link(format!("append {words}"), 0, 0),
+            Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
+            Some(from) => self.cause_at(&call.request_line(from).text, call.at),
+            None => cause_link(format!("append {words}"), 0, 0),
         };
-        let answer = call.answer_text();
-        let answer = if from.is_some() { answer } else { format!("{} = {answer}", call.asks()) };
-        let kind = match (call.is_vote(), call.is_yes(), words.is_empty() && call.is_taken()) {
-            _ if raises.is_some() => "raised",
+        let response = call.response_text();
+        let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
+        let kind = match (call.is_vote_request(), call.is_truthy(), words.is_empty() && call.is_accepted()) {
+            _ if exception.is_some() => "raised",
             (true, true, _) => "granted",
             (true, false, _) => "denied",
             (_, _, true) => "beatHeard",
@@ -252,18 +259,18 @@ impl PageWriter {
         let lane = self.lane(to);
         if kind == "granted" {
             (lane.role, lane.term) = (FOLLOWER, lane.term.max(term(call)));
-        } else if from.is_some() && call.leads() && call.is_taken() {
+        } else if from.is_some() && call.implies_leadership() && call.is_accepted() {
             lane.role = FOLLOWER;
         }
-        let data = members! { kind: kind, call: &*answer, peer: from.map_or(0, |from| from.0), words: &*words,
-        yes: if from.is_some() { call.is_taken() } else { call.is_yes() }, needs: vec![need] };
+        let data = members! { kind: kind, call: &*response, peer: from.map_or(0, |from| from.0), words: &*words,
+        yes: if from.is_some() { call.is_accepted() } else { call.is_truthy() }, needs: vec![cause] };
         self.push(at, to, &text, data);
     }
 
     /// The line for a request of the client. With `client cluster` the web server writes it.
-    fn client(&mut self, call: &Exchange, outcome: Outcome) {
-        if let Some(text) = call.text().filter(|_| call.from == Who::Client && self.is_held()) {
-            self.lines.push(note::append(self.latest, &quote(&cut(text, 120)), outcome));
+    fn push_client_line(&mut self, call: &Exchange, outcome: Outcome) {
+        if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_held()) {
+            self.lines.push(note::append(self.last_line_time, &quote(&cut(text, 120)), outcome));
         }
     }
 
@@ -272,17 +279,17 @@ impl PageWriter {
     }
 
     /// The line for a call without an answer.
-    fn unheard(&mut self, call: &Exchange, at: f64) {
+    fn on_response_lost(&mut self, call: &Exchange, at: f64) {
         let Some(from) = call.caller() else { return };
-        let said = format!("{} of {}: no answer", call.asks(), call.to);
-        let data = members! { kind: "passes", call: &*said, peer: call.to, words: "" };
-        self.push(at, from, &format!("{from} {said}"), data);
+        let text = format!("{} of {}: no answer", call.request_text(), call.to);
+        let data = members! { kind: "passes", call: &*text, peer: call.to, words: "" };
+        self.push(at, from, &format!("{from} {text}"), data);
     }
 }
 
 /// The term in a vote request, or 0.
 fn term(call: &Exchange) -> u64 {
-    if let Some(Value::Int(term)) = call.call.params.first() { u64::try_from(*term).unwrap_or_default() } else { 0 }
+    if let Some(Value::Int(term)) = call.request.params.first() { u64::try_from(*term).unwrap_or_default() } else { 0 }
 }
 
 #[cfg(test)]
@@ -290,11 +297,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_named_by_its_first_sentence() {
+    fn rule_title_is_its_first_sentence() {
         for (rule, name) in [("At 0.0.0.0. Not at localhost.\n  Why?", "At 0.0.0.0"), ("One vote.\n  Why?", "One vote")]
         {
-            let broken = BrokenRule { rule, what: "it votes twice".to_string(), proof: Vec::new() };
-            let shown = PageWriter::new(Duration::ZERO).broken(&broken).to_string();
+            let broken = Violation { rule, message: "it votes twice".to_string(), proof: Vec::new() };
+            let shown = PageWriter::new(Duration::ZERO).violation_json(&broken).to_string();
             assert!(shown.contains(&format!(r#""property":"{name}","#)), "{shown}");
             assert!(shown.contains(r#""question":"Why?""#), "{shown}");
         }

@@ -14,27 +14,27 @@ use std::time::{Duration, Instant};
 
 use raft_lab::types::NodeId;
 
-use super::ALL;
+use super::ALL_NODES;
 use super::history::{NodeState, RunEvent};
 use super::network::Network;
 use super::output::Output;
-use crate::reach::folder::TempFolder;
-use crate::reach::thread::{not_started, start_thread};
+use crate::net::temp_dir::TempDir;
+use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
 /// `sitecustomize.py`, which Python runs before the file. If `lab_network` fails, the file does not run.
-const BEFORE: &str = "try:
+const SITECUSTOMIZE_PY: &str = "try:
     import lab_network
 except BaseException:
     import os, traceback
     traceback.print_exc()
     os._exit(70)
 ";
-const NETWORK: &str = include_str!("lab_network.py");
+const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
 /// How long Python may take to start.
-const PYTHON: Duration = Duration::from_secs(60);
+const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// A random seed whose first timeout is short.
-const LOW: &str = "31";
+const SHORT_TIMEOUT_SEED: &str = "31";
 
 pub struct Python {
     pub program: PathBuf,
@@ -43,19 +43,19 @@ pub struct Python {
 
 impl Python {
     /// Finds python3. The error says what to do without it.
-    pub fn get(command: &str) -> Result<Arc<Python>, Failure> {
-        let why = match cfg!(unix) {
+    pub fn require(command: &str) -> Result<Arc<Python>, Failure> {
+        let reason = match cfg!(unix) {
             true => "needs python3, which is not in PATH; install it, or use the container of client/docs/exam.md",
             false => "does not run on Windows; use WSL, or the container of client/docs/exam.md",
         };
         let python = Python::find().filter(|_| cfg!(unix)).map(Arc::new);
-        python.ok_or_else(|| Failure::Usage(format!("{command} {why}")))
+        python.ok_or_else(|| Failure::Usage(format!("{command} {reason}")))
     }
 
     /// Asks `python3` for the path of the real program: `python3` itself may be a script that starts it.
     fn find() -> Option<Python> {
-        let which = "import sys; print(sys.version.split()[0]); print(sys.executable)";
-        let output = Command::new("python3").args(["-c", which]).stdin(Stdio::null()).output().ok()?;
+        let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
+        let output = Command::new("python3").args(["-c", script]).stdin(Stdio::null()).output().ok()?;
         let text = String::from_utf8(output.stdout).ok()?;
         let (version, program) = text.trim_end().split_once('\n')?;
         Some(Python { program: PathBuf::from(program.trim_end()), version: version.trim_end().to_string() })
@@ -69,7 +69,7 @@ pub struct Processes {
     network: Arc<Network>,
     output: Arc<Output>,
     running: BTreeMap<NodeId, Child>,
-    folder: TempFolder,
+    temp_dir: TempDir,
 }
 
 impl Processes {
@@ -79,83 +79,83 @@ impl Processes {
         network: &Arc<Network>,
         output: &Arc<Output>,
     ) -> Result<Processes, Failure> {
-        let folder = TempFolder::new()?;
-        for (name, text) in [("sitecustomize.py", BEFORE), ("lab_network.py", NETWORK)] {
-            let cannot = |error| Failure::NotDone(format!("{name}: {error}"));
-            fs::write(folder.path.join(name), text).map_err(cannot)?;
+        let temp_dir = TempDir::new()?;
+        for (name, text) in [("sitecustomize.py", SITECUSTOMIZE_PY), ("lab_network.py", LAB_NETWORK_PY)] {
+            let write_error = |error| Failure::Failed(format!("{name}: {error}"));
+            fs::write(temp_dir.path.join(name), text).map_err(write_error)?;
         }
         let (python, running) = (python.clone(), BTreeMap::new());
         let (network, output) = (network.clone(), output.clone());
-        Ok(Processes { python, file, network, output, running, folder })
+        Ok(Processes { python, file, network, output, running, temp_dir })
     }
 
-    /// Starts these nodes at the same moment. The timers of the `rivals` end first, and at the same time.
-    pub fn start(&mut self, nodes: &[NodeId], rivals: &[NodeId]) -> Result<(), Failure> {
-        let deadline = Instant::now() + PYTHON;
+    /// Starts these nodes at the same moment. The timers of the `candidates` end first, and at the same time.
+    pub fn start(&mut self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
+        let deadline = Instant::now() + PYTHON_START_TIMEOUT;
         for node in nodes {
             self.launch(*node)?;
         }
         // Each Python connects when it has loaded its modules, and waits for a byte before it runs the file.
         while !nodes.iter().all(|node| self.network.history().processes.contains_key(node)) {
-            let ended = nodes.iter().find(|node| self.has_ended(**node));
-            if ended.is_some() || Instant::now() > deadline {
-                ended.into_iter().for_each(|node| self.stop(*node));
-                let printed = self.output.last();
-                return Err(Failure::NotDone(format!("python3 failed before it ran the file: {printed}")));
+            let exited = nodes.iter().find(|node| self.has_exited(**node));
+            if exited.is_some() || Instant::now() > deadline {
+                exited.into_iter().for_each(|node| self.stop(*node));
+                let last_line = self.output.last_line();
+                return Err(Failure::Failed(format!("python3 failed before it ran the file: {last_line}")));
             }
             thread::sleep(Duration::from_millis(2));
         }
-        self.network.clock.begin();
+        self.network.clock.start();
         let (mut history, now) = (self.network.history(), self.network.clock.now());
         for node in nodes {
             if let Some((_, process)) = history.processes.get_mut(node) {
                 // This starts the file. The next byte ends the node. An error means that it has ended already.
-                let _ = process.write_all(if rivals.contains(node) { LOW } else { "-" }.as_bytes());
+                let _ = process.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
             }
-            history.started.insert(*node, now);
-            history.disturb(now, RunEvent::Started(*node));
+            history.started_at.insert(*node, now);
+            history.record_disturbance(now, RunEvent::Started(*node));
         }
-        history.split_vote = (!rivals.is_empty()).then_some(now);
+        history.split_vote_at = (!candidates.is_empty()).then_some(now);
         Ok(())
     }
 
     fn launch(&mut self, node: NodeId) -> Result<(), Failure> {
-        let failed = |error| not_started(&format!("python3 for {node}"), &error);
-        let (output, writer) = pipe().map_err(failed)?;
+        let start_error = |error| spawn_error(&format!("python3 for {node}"), &error);
+        let (output, writer) = pipe().map_err(start_error)?;
         // This folder stays, so a node that starts again finds the files that it has written.
-        let home = self.folder.path.join(node.to_string()).join("lab");
+        let home = self.temp_dir.path.join(node.to_string()).join("lab");
         let copy = home.join(self.file.file_name().unwrap_or_default());
-        fs::create_dir_all(&home).and_then(|()| fs::write(&copy, fs::read(&self.file)?)).map_err(failed)?;
+        fs::create_dir_all(&home).and_then(|()| fs::write(&copy, fs::read(&self.file)?)).map_err(start_error)?;
         let mut command = Command::new(&self.python.program);
         command.arg(&copy).arg(node.0.to_string()).current_dir(&home);
-        command.env_clear().envs(env::vars_os().filter(|(name, _)| python_needs(name)));
+        command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
         // Python's multiprocessing puts sockets into TMPDIR, and on macOS the path of a socket has at most 104 bytes.
         let is_short = home.as_os_str().len() < 64;
-        let beside = self.file.parent().unwrap_or(&home).as_os_str();
+        let source_dir = self.file.parent().unwrap_or(&home).as_os_str();
         let variables: [(&str, OsString); 13] = [
             // As each container of the image python has them.
             ("HOSTNAME", node.to_string().into()),
             ("HOME", home.clone().into()),
             ("LANG", "C.UTF-8".into()),
             ("PYTHON_VERSION", self.python.version.clone().into()),
-            ("PYTHONPATH", self.folder.path.clone().into()),
+            ("PYTHONPATH", self.temp_dir.path.clone().into()),
             ("PYTHONDONTWRITEBYTECODE", "1".into()),
             ("PYTHONUNBUFFERED", "1".into()),
             ("PYTHONIOENCODING", "utf-8".into()),
             ("TMPDIR", if is_short { home.clone().into() } else { env::temp_dir().into() }),
-            ("RAFT_LAB_FOLDER", self.folder.path.clone().into()),
-            ("RAFT_LAB_BESIDE", beside.into()),
+            ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
+            ("RAFT_LAB_BESIDE", source_dir.into()),
             ("RAFT_LAB_ID", node.0.to_string().into()),
             ("RAFT_LAB_DIRECTORY", self.network.directory.port().to_string().into()),
         ];
         command.envs(variables).stdin(Stdio::null());
-        command.stdout(writer.try_clone().map_err(failed)?).stderr(writer);
+        command.stdout(writer.try_clone().map_err(start_error)?).stderr(writer);
         self.network.history().nodes.insert(node, NodeState::Starting);
-        let child = command.spawn().map_err(failed)?;
+        let child = command.spawn().map_err(start_error)?;
         self.running.insert(node, child);
-        let (network, printed) = (self.network.clone(), self.output.clone());
+        let (network, reader) = (self.network.clone(), self.output.clone());
         let paths = (copy.display().to_string(), self.file.display().to_string());
-        start_thread("output", move || printed.read(node, output, (&paths.0, &paths.1), &network)).map(drop)
+        start_thread("output", move || reader.read(node, output, (&paths.0, &paths.1), &network)).map(drop)
     }
 
     pub fn stop(&mut self, node: NodeId) {
@@ -172,33 +172,33 @@ impl Processes {
 
     /// Pauses the node and all that it has started. The standard library cannot send these signals, so a shell does. It
     /// has its own process group: Ctrl-C does not end it, and it always ends the pause.
-    pub fn pause(&self, node: NodeId, lasts: Duration) -> Result<(), Failure> {
+    pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
         let Some(group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
         let mut shell = Command::new("sh");
-        shell.arg("-c").arg(format!("kill -STOP -{group} && sleep {}; kill -CONT -{group}", lasts.as_secs_f64()));
+        shell.arg("-c").arg(format!("kill -STOP -{group} && sleep {}; kill -CONT -{group}", duration.as_secs_f64()));
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut shell, 0);
         // Its errors are ignored: the node may have ended by itself.
         let mut shell =
-            shell.stdin(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|why| not_started("sh", &why))?;
+            shell.stdin(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|error| spawn_error("sh", &error))?;
         start_thread("pause", move || shell.wait()).map(drop)
     }
 
-    fn has_ended(&mut self, node: NodeId) -> bool {
+    fn has_exited(&mut self, node: NodeId) -> bool {
         self.running.get_mut(&node).is_some_and(|child| !matches!(child.try_wait(), Ok(None)))
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        ALL.into_iter().for_each(|node| self.stop(node));
-        self.network.end();
+        ALL_NODES.into_iter().for_each(|node| self.stop(node));
+        self.network.shut_down();
     }
 }
 
 /// Whether Python may need this environment variable to start, like one that a module system installed. A container has
 /// none of the user's other variables.
-pub fn python_needs(name: &OsStr) -> bool {
+pub fn is_required_env_var(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
-    ["PATH", "PYTHONHOME"].contains(&&*name) || ["LD_", "DYLD_"].iter().any(|start| name.starts_with(start))
+    ["PATH", "PYTHONHOME"].contains(&&*name) || ["LD_", "DYLD_"].iter().any(|prefix| name.starts_with(prefix))
 }

@@ -10,7 +10,7 @@ use crate::exam::student::history::RunEvent;
 /// - `TIME FROM>TO METHOD ARGUMENTS = ANSWER`: a call. It ends after 0.1 s. With `TIME-END` it ends at END.
 /// - `TIME start NODE`
 /// - `TIME pause NODE SECONDS`
-fn judged(story: &str) -> Vec<String> {
+fn violations(story: &str) -> Vec<String> {
     let mut history = History::default();
     let node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("{word} is no node")));
     let value = |word: &str| match word {
@@ -24,24 +24,24 @@ fn judged(story: &str) -> Vec<String> {
         let (time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
         now = time.parse().unwrap_or_else(|_| panic!("{line}: no time"));
         let ended = Some(end_time.parse().unwrap_or(now + 0.1));
-        if let [_, "start", one] = words[..] {
-            history.started.insert(node(one), now);
-            history.nodes.insert(node(one), NodeState::Serves(1));
-            history.disturb(now, RunEvent::Started(node(one)));
+        if let [_, "start", id] = words[..] {
+            history.started_at.insert(node(id), now);
+            history.nodes.insert(node(id), NodeState::Serving(1));
+            history.record_disturbance(now, RunEvent::Started(node(id)));
             continue;
         }
-        if let [_, "pause", one, lasts] = words[..] {
+        if let [_, "pause", id, lasts] = words[..] {
             let lasts = Duration::from_secs(lasts.parse().unwrap());
-            history.disturb(now, RunEvent::Fault(node(one), Fault::Pause { lasts }));
+            history.record_disturbance(now, RunEvent::Fault(node(id), Fault::Pause { lasts }));
             continue;
         }
         let ([from, to], end) = ([0, 1].map(|n| words[1].split('>').nth(n).unwrap_or_default()), words.len() - 2);
         let call =
             MethodCall { method: words[2].to_string(), params: words[3..end].iter().map(|word| value(word)).collect() };
         let from = match from {
-            "client" => Who::Client,
-            "exam" => Who::Examiner,
-            _ => Who::Node(node(from)),
+            "client" => Caller::Client,
+            "exam" => Caller::Examiner,
+            _ => Caller::Node(node(from)),
         };
         let answer = match words[end + 1] {
             "-" => None,
@@ -49,25 +49,36 @@ fn judged(story: &str) -> Vec<String> {
             word => Some(MethodResponse::Value(value(word))),
         };
         let number = history.calls.len();
-        history.calls.push(Exchange { number, at: now, from, to: node(to), call, ended, answer });
+        history.calls.push(Exchange {
+            number,
+            at: now,
+            from,
+            to: node(to),
+            request: call,
+            ended_at: ended,
+            response: answer,
+        });
     }
     now += 2.0;
-    history.judge(now).into_iter().chain(history.silence(now)).map(|found| found.what).collect()
+    history.check_live(now).into_iter().chain(history.check_silence(now)).map(|violation| violation.message).collect()
 }
 
 /// node_1 wins an election, and sends its first heartbeats.
-const LEADS: &str = "7 1>2 request_vote 1 1 = True
+const ELECTION_WON: &str = "7 1>2 request_vote 1 1 = True
     7 1>3 request_vote 1 1 = True
     8 1>2 heartbeat '' = True
     8 1>3 heartbeat '' = True\n";
 
 #[test]
-fn what_contradicts_the_lab_is_found() {
-    for (story, what) in [
+fn detects_violations() {
+    for (story, message) in [
         ("7 1>2 request_vote 1 1 = True\n7.1 3>2 request_vote 1 3 = True", "node_2 votes twice in term 1"),
         ("8 1>2 heartbeat 1 '' = Fault", "heartbeat() of node_2 raises an exception"),
         ("8 client>3 is_leader = Fault", "is_leader() of node_3 raises an exception"),
-        (&format!("{LEADS}32 client>1 is_leader = True"), "3 nodes are running, but none has called another for 25 s"),
+        (
+            &format!("{ELECTION_WON}32 client>1 is_leader = True"),
+            "3 nodes are running, but none has called another for 25 s",
+        ),
         // Python takes each number but 0 for a yes.
         ("7 exam>1 request_vote 5 2 = 5\n8 exam>1 request_vote 5 3 = 5", "node_1 votes twice in term 5"),
         (
@@ -89,30 +100,30 @@ fn what_contradicts_the_lab_is_found() {
             "node_1 leads, though both others refused",
         ),
         (
-            &format!("{LEADS}14 client>1 leader_receive_log 'SET_5' = True"),
+            &format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True"),
             "the client gets True, although no follower accepted the string",
         ),
         (
             &format!(
-                "{LEADS}14 client>1 leader_receive_log 'SET_5' = True\n14 1>2 heartbeat 'SET_5' = True
+                "{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n14 1>2 heartbeat 'SET_5' = True
                 16 1>2 heartbeat '' = True\n16 1>3 heartbeat '' = True\n18 1>3 heartbeat '' = True"
             ),
             "the client gets True for \"SET 5\", but node_3 never receives it",
         ),
     ] {
-        assert_eq!(judged(story), [what], "{story}");
+        assert_eq!(violations(story), [message], "{story}");
     }
 }
 
 #[test]
-fn an_honest_run_is_not_marked() {
-    let appended = |rest: &str| format!("{LEADS}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
+fn accepts_correct_runs() {
+    let appended = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
     for story in [
-        LEADS.to_string(),
+        ELECTION_WON.to_string(),
         // Less than 25 s have passed since a node was started or paused. The exception came before node_2 was started
         // again.
         "8 1>2 heartbeat 1 '' = Fault\n16 start 2\n38 client>1 is_leader = True".to_string(),
-        format!("{LEADS}12 pause 1 20\n40 client>1 is_leader = True"),
+        format!("{ELECTION_WON}12 pause 1 20\n40 client>1 is_leader = True"),
         // node_2 was started again and has forgotten its vote, as the lab allows.
         "7 1>2 request_vote 1 1 = True\n8 start 2\n9 3>2 request_vote 1 3 = True".to_string(),
         // The same candidate asks again, and another one in the next term.
@@ -128,25 +139,28 @@ fn an_honest_run_is_not_marked() {
         13 1>2 request_vote 2 1 = True"
             .to_string(),
         // node_1 has led before, and only the first election that a node wins is judged.
-        format!("{LEADS}20 1>2 request_vote 3 1 = False\n20 1>3 request_vote 3 1 = False\n21 1>2 heartbeat '' = True"),
+        format!(
+            "{ELECTION_WON}20 1>2 request_vote 3 1 = False\n20 1>3 request_vote 3 1 = False\n21 1>2 heartbeat '' = True"
+        ),
         appended("14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = False\n16 1>3 heartbeat '' = True"),
         // A node was started a moment before the string, or has heard no heartbeat since.
-        format!("{LEADS}13 start 3\n14 client>1 leader_receive_log 'SET_5' = True"),
+        format!("{ELECTION_WON}13 start 3\n14 client>1 leader_receive_log 'SET_5' = True"),
         appended("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
         // A node was paused when the string came.
-        format!("{LEADS}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True")
-            + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
+        format!(
+            "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True"
+        ) + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
         // The leader cuts off blanks.
         appended("").replace("'SET_5'", "'SET_5_'")
             + "14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True",
         // The string may be encoded in a custom call: here it is "SET 5" in Base64.
         appended("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
         // Followers may have had the same string before.
-        format!("{LEADS}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")
+        format!("{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")
             + "\n9 1>3 heartbeat 'SET_5' = True\n15 client>1 leader_receive_log 'SET_5' = True",
         // The leader answers the client with False.
-        format!("{LEADS}14 client>1 leader_receive_log 'SET_5' = False"),
+        format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = False"),
     ] {
-        assert_eq!(judged(&story), [""; 0], "{story}");
+        assert_eq!(violations(&story), [""; 0], "{story}");
     }
 }

@@ -6,22 +6,22 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 #[derive(Default)]
 pub struct Stopwatch {
     /// The start, and the same moment as a time since 1970.
-    began: OnceLock<(Instant, Duration)>,
+    started_at: OnceLock<(Instant, Duration)>,
 }
 
 impl Stopwatch {
     /// Starts the clock, unless it runs already.
-    pub fn begin(&self) {
+    pub fn start(&self) {
         let epoch = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.began.get_or_init(|| (Instant::now(), epoch()));
+        self.started_at.get_or_init(|| (Instant::now(), epoch()));
     }
 
     /// When it was started, since 1970.
-    pub fn began(&self) -> Duration {
-        self.began.get().map_or(Duration::ZERO, |(_, epoch)| *epoch)
+    pub fn started_at(&self) -> Duration {
+        self.started_at.get().map_or(Duration::ZERO, |(_, epoch)| *epoch)
     }
 
     pub fn now(&self) -> f64 {
-        self.began.get().map_or(0.0, |(began, _)| began.elapsed().as_secs_f64())
+        self.started_at.get().map_or(0.0, |(started_at, _)| started_at.elapsed().as_secs_f64())
     }
 }

@@ -35,9 +35,9 @@ pub enum LineKind {
     /// No part of a traceback.
     Text,
     /// The head of a traceback; or a place in the student's file or in a module beside it, and the code there.
-    Own,
+    StudentCode,
     /// A place in Python's own modules, and the code there.
-    Elsewhere,
+    LibraryCode,
     /// The last line of a traceback.
     Exception(PrintedException),
 }
@@ -45,10 +45,10 @@ pub enum LineKind {
 /// What has been read of a traceback. Other threads may print between its lines.
 #[derive(Default)]
 pub struct Traceback {
-    /// Whether its last line was [`LineKind::Own`]. `None` outside of a traceback.
-    is_own: Option<bool>,
+    /// Whether its last line was [`LineKind::StudentCode`]. `None` outside of a traceback.
+    in_student_code: Option<bool>,
     /// The last place in the student's file: ` (line 45, in beats)`.
-    place: String,
+    location: String,
     ends_thread: bool,
     /// The lines have the margin of an exception group.
     in_group: bool,
@@ -63,58 +63,58 @@ impl Traceback {
             .is_some_and(|inside| inside.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
         if is_group || indented.ends_with("Exception Group Traceback (most recent call last):") {
             // The group itself is not reported: its exceptions follow.
-            (self.in_group, self.is_own) = (true, Some(true));
-            return LineKind::Own;
+            (self.in_group, self.in_student_code) = (true, Some(true));
+            return LineKind::StudentCode;
         }
         match inside {
-            Some(inside) if self.in_group => self.read_plain(inside, file),
+            Some(inside) if self.in_group => self.read_without_margin(inside, file),
             None if self.in_group && (indented == "|" || indented.starts_with("+-")) => {
                 // A line with a number begins the next exception. That has no traceback if it was never raised.
-                self.is_own = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
-                self.place.clear();
-                LineKind::Own
+                self.in_student_code = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
+                self.location.clear();
+                LineKind::StudentCode
             }
             _ => {
-                self.in_group &= self.is_own.is_some();
-                self.read_plain(line, file)
+                self.in_group &= self.in_student_code.is_some();
+                self.read_without_margin(line, file)
             }
         }
     }
 
     /// Reads a line without the margin of a group.
-    fn read_plain(&mut self, line: &str, file: &Path) -> LineKind {
-        let place = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
-        match (self.is_own, place) {
+    fn read_without_margin(&mut self, line: &str, file: &Path) -> LineKind {
+        let location = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
+        match (self.in_student_code, location) {
             _ if line.ends_with("Traceback (most recent call last):") => {
-                (self.is_own, self.place) = (Some(true), String::new());
+                (self.in_student_code, self.location) = (Some(true), String::new());
             }
             // The traceback of a syntax error has no head, and its place names no function.
-            (None, Some((_, number))) if number.contains(", in ") => return self.text(line),
+            (None, Some((_, number))) if number.contains(", in ") => return self.read_text(line),
             (_, Some((path, number))) => {
-                let is_own = is_own(Path::new(path), file);
-                if is_own {
-                    self.place = format!(" (line {number})");
+                let in_student_code = in_student_code(Path::new(path), file);
+                if in_student_code {
+                    self.location = format!(" (line {number})");
                 }
-                self.is_own = Some(is_own);
+                self.in_student_code = Some(in_student_code);
             }
             (Some(_), None) if line.starts_with("  ") => {}
             (Some(_), None) if is_exception(line) => {
-                self.is_own = None;
+                self.in_student_code = None;
                 let end = line.find(": ").unwrap_or(line.len());
-                let text = format!("{}{}{}", &line[..end], std::mem::take(&mut self.place), &line[end..]);
+                let text = format!("{}{}{}", &line[..end], std::mem::take(&mut self.location), &line[end..]);
                 return LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread });
             }
-            _ => return self.text(line),
+            _ => return self.read_text(line),
         }
-        if self.is_own == Some(true) { LineKind::Own } else { LineKind::Elsewhere }
+        if self.in_student_code == Some(true) { LineKind::StudentCode } else { LineKind::LibraryCode }
     }
 
-    fn text(&mut self, line: &str) -> LineKind {
+    fn read_text(&mut self, line: &str) -> LineKind {
         // `Exception in thread Thread-1 (beats):` comes before the first of several tracebacks. Between two of them
         // stands "During handling of the above exception, another exception occurred:".
         if line.ends_with(':') {
             self.ends_thread |= line.contains("Exception in thread ");
-        } else if self.is_own.is_none() && !line.is_empty() {
+        } else if self.in_student_code.is_none() && !line.is_empty() {
             self.ends_thread = false;
         }
         LineKind::Text
@@ -122,10 +122,10 @@ impl Traceback {
 }
 
 /// Whether a place is in the student's file or in a module beside it. Python itself may be installed in that folder.
-fn is_own(place: &Path, file: &Path) -> bool {
-    let inside = file.parent().and_then(|folder| place.strip_prefix(folder).ok());
+fn in_student_code(location: &Path, file: &Path) -> bool {
+    let relative = file.parent().and_then(|folder| location.strip_prefix(folder).ok());
     let is_python = |part: &str| part.starts_with("python3") || part == "lab_network.py";
-    inside.is_some_and(|inside| !inside.iter().any(|part| is_python(&part.to_string_lossy())))
+    relative.is_some_and(|relative| !relative.iter().any(|part| is_python(&part.to_string_lossy())))
 }
 
 /// Whether a line begins with the name of an exception, like `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
@@ -146,7 +146,7 @@ mod tests {
         let (mut traceback, mut shown, mut exceptions) = (Traceback::default(), Vec::new(), Vec::new());
         for line in output.lines() {
             let kind = traceback.read(line, Path::new(FILE));
-            shown.extend((kind != LineKind::Elsewhere).then_some(line));
+            shown.extend((kind != LineKind::LibraryCode).then_some(line));
             if let LineKind::Exception(PrintedException { text, ends_thread }) = kind {
                 exceptions.push(format!("{text}{}", if ends_thread { "!" } else { "" }));
             }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_is_known_by_its_form_and_stands_with_the_students_own_places() {
+    fn reports_exception_with_student_location() {
         for (exception, text) in [
             ("socket.gaierror: [Errno -2] Name", "socket.gaierror (line 3, in call): [Errno -2] Name"),
             ("xmlrpc.client.Fault: <Fault 1: \"x\">", "xmlrpc.client.Fault (line 3, in call): <Fault 1: \"x\">"),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn each_exception_of_a_group_is_found_and_no_later_line() {
+    fn finds_each_exception_in_a_group() {
         let output = format!(
             "Exception in thread Thread-1 (main):
   + Exception Group Traceback (most recent call last):
@@ -209,7 +209,7 @@ follower"
     }
 
     #[test]
-    fn an_exception_that_nobody_catches_ends_its_thread_and_a_stack_is_none() {
+    fn detects_uncaught_exceptions_and_ignores_printed_stacks() {
         let report =
             |error| format!("Traceback (most recent call last):\n  File \"{FILE}\", line 1, in f\n    f()\n{error}\n");
         let (first, second) = (report("KeyError: 1"), report("Late"));

@@ -4,9 +4,9 @@
 //! collects their log lines, injects faults and waits for conditions. `narrator` prints the progress. `split` generates
 //! the story for a split vote.
 
-pub mod cast;
+pub mod harness;
 pub mod interpreter;
 pub mod narrator;
+pub mod nodes;
 pub mod script;
 pub mod split;
-pub mod stage;

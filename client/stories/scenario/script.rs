@@ -11,7 +11,7 @@ pub struct Script {
     /// The name of the story, or the file that the user has named.
     pub name: String,
     /// The comment at its beginning.
-    pub sentence: String,
+    pub description: String,
     pub size: u64,
     /// `None`: it can be played with pre-vote and without.
     pub pre_vote: Option<bool>,
@@ -23,45 +23,47 @@ pub struct Script {
 impl Script {
     pub fn read(name: &str, text: &str) -> Result<Script, String> {
         let Story { mut lines, wrong } = Story::read(text);
-        if let Some(why) = wrong.or_else(|| play::story(text).wrong) {
-            return Err(why);
+        if let Some(error) = wrong.or_else(|| play::story(text).wrong) {
+            return Err(error);
         }
-        let impossible = |line: &&Line| match &line.says {
+        let is_unsupported = |line: &&Line| match &line.says {
             Instruction::Lab { bug, .. } => bug.is_some(),
-            Instruction::Deliver((_, place)) | Instruction::Drop((_, place)) => place.is_some(),
-            says => matches!(says, Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..)),
+            Instruction::Deliver((_, position)) | Instruction::Drop((_, position)) => position.is_some(),
+            instruction => {
+                matches!(instruction, Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..))
+            }
         };
-        if let Some(line) = lines.iter().find(impossible) {
-            return Err(line.wrong("not supported with real processes; use client play"));
+        if let Some(line) = lines.iter().find(is_unsupported) {
+            return Err(line.error_message("not supported with real processes; use client play"));
         }
         let lab = lines.iter().find_map(|line| match line.says {
             Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
             _ => None,
         });
         let (size, pre_vote) = lab.ok_or("a story must start with a lab command, like: lab 3")?;
-        let mut sentence = String::new();
+        let mut description = String::new();
         if let Some(Instruction::Words(words)) = lines.first().map(|line| &line.says) {
-            sentence = words.clone();
+            description = words.clone();
             lines.remove(0);
         }
-        Ok(Script { name: name.to_string(), sentence, size, pre_vote, keeps_leader: false, lines })
+        Ok(Script { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
     }
 }
 
-/// The narration of a story on a cluster whose log already ends with `past`: `term 2`, `t2`, `index 2` and `2@1` count
+/// The narration of a story on a cluster whose log already ends with `base`: `term 2`, `t2`, `index 2` and `2@1` count
 /// on from there, as in claims.
-pub fn renumbered(text: &str, past: EntryId) -> String {
-    let mut before = "";
-    let words = text.split(' ').map(|whole| {
-        let word = whole.trim_matches(|letter: char| letter.is_ascii_punctuation() && letter != '"');
-        let new = match (std::mem::replace(&mut before, whole), number(word)) {
-            ("term" | "Term", Some(term)) => (past.term + term).to_string(),
-            ("index" | "Index", Some(index)) => (past.index + index).to_string(),
-            _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", past.term + term),
-            _ if let Some(id) = real_id(word) => EntryId::new(past.index + id.index, past.term + id.term).to_string(),
-            _ => return whole.to_string(),
+pub fn renumber(text: &str, base: EntryId) -> String {
+    let mut previous = "";
+    let words = text.split(' ').map(|token| {
+        let word = token.trim_matches(|letter: char| letter.is_ascii_punctuation() && letter != '"');
+        let new = match (std::mem::replace(&mut previous, token), number(word)) {
+            ("term" | "Term", Some(term)) => (base.term + term).to_string(),
+            ("index" | "Index", Some(index)) => (base.index + index).to_string(),
+            _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", base.term + term),
+            _ if let Some(id) = real_id(word) => EntryId::new(base.index + id.index, base.term + id.term).to_string(),
+            _ => return token.to_string(),
         };
-        whole.replacen(word, &new, 1)
+        token.replacen(word, &new, 1)
     });
     words.collect::<Vec<_>>().join(" ")
 }
@@ -73,8 +75,8 @@ mod tests {
     #[test]
     fn only_terms_and_indexes_are_renumbered() {
         let text = "In term 2, node_2 (t2) has 3@1 at index 3: \"t1\", 2 of 3. A new term: 2 votes.";
-        let real = "In term 7, node_2 (t7) has 13@6 at index 13: \"t1\", 2 of 3. A new term: 2 votes.";
-        assert_eq!(renumbered(text, EntryId::new(10, 5)), real);
-        assert_eq!(renumbered(text, EntryId::ZERO), text);
+        let expected = "In term 7, node_2 (t7) has 13@6 at index 13: \"t1\", 2 of 3. A new term: 2 votes.";
+        assert_eq!(renumber(text, EntryId::new(10, 5)), expected);
+        assert_eq!(renumber(text, EntryId::ZERO), text);
     }
 }

@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 use raft_lab::play::Story;
 use raft_lab::types::{NodeId, majority};
 
-use super::cast::Cast;
+use super::harness::{Harness, PlayError};
 use super::interpreter::Interpreter;
 use super::narrator::Narrator;
+use super::nodes::ScenarioNodes;
 use super::script::Script;
-use super::stage::{Stage, Stop};
-use crate::reach::faults::joined;
-use crate::reach::status::{answers, ask_all, leader};
+use crate::net::faults::join_nodes;
+use crate::net::status::{leader, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
 /// The heartbeat interval of the lab.
-const HEARTBEAT: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What each running node does.
 struct SplitVote {
@@ -31,64 +31,64 @@ struct SplitVote {
 }
 
 /// Splits the vote in a running cluster, ends the faults, and waits for the election that has a winner. The candidates
-/// are the `named` nodes, or all but the leader.
-pub fn split_vote(options: &Options, named: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
-    let split = SplitVote::choose(options, named)?;
+/// are the `requested` nodes, or all but the leader.
+pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
+    let split = SplitVote::choose(options, requested)?;
     let size = options.cluster.size();
     let Story { lines, .. } = Story::read(&split.story(size));
     let (name, sentence) = ("split-vote".to_string(), String::new());
-    let script = Script { name, sentence, size, pre_vote: None, keeps_leader: true, lines };
-    let mut stage = Stage::new(Cast::given(options)?, narrator, HEARTBEAT);
-    let runs =
+    let script = Script { name, description: sentence, size, pre_vote: None, keeps_leader: true, lines };
+    let mut harness = Harness::new(ScenarioNodes::attach(options)?, narrator, HEARTBEAT_INTERVAL);
+    let is_running =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
-    stage.dead = stage.running().into_iter().filter(|node| !runs(node)).map(|node| (node, 0)).collect();
-    let played = Interpreter::play(&script, &mut stage);
+    harness.dead = harness.running().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
+    let result = Interpreter::play(&script, &mut harness);
     // The cluster must go on, even after a failure.
-    let healed = stage.heal();
-    let failure = |stop| match stop {
-        Stop::Broken(why) => Failure::NotDone(why),
-        Stop::Failed(failure) => failure,
+    let heal_result = harness.heal();
+    let failure = |error| match error {
+        PlayError::ClaimViolated(reason) => Failure::Failed(reason),
+        PlayError::Failed(failure) => failure,
     };
-    let term = played.map_err(|stop| match stop {
-        Stop::Broken(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
-            let start = options.runner().start(&Vec::from_iter(stage.dead.keys().copied()));
-            Failure::NotDone(format!("split-vote: too few followers are running to win a pre-vote; help: {start}"))
+    let term = result.map_err(|error| match error {
+        PlayError::ClaimViolated(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
+            let start = options.runner().start_hint(&Vec::from_iter(harness.dead.keys().copied()));
+            Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start}"))
         }
-        stop => failure(stop),
+        error => failure(error),
     })? + 1;
-    healed?;
-    let began = Instant::now();
-    let won = stage.need("the next leader", &|stage| stage.leader().filter(|leader| leader.1 > term));
-    let (leader, next) = won.map_err(failure)?;
-    stage.narrator.print(&format!(
-        "\nt{term} has no leader: {} have voted for themselves, nobody has a majority\n{leader} leads t{next}, {:.1} s later: \
+    heal_result?;
+    let started = Instant::now();
+    let elected = harness.wait_for("the next leader", &|harness| harness.leader().filter(|leader| leader.1 > term));
+    let (leader, next_term) = elected.map_err(failure)?;
+    harness.narrator.print(&format!(
+        "\nt{term} has no leader: {} have voted for themselves, nobody has a majority\n{leader} leads t{next_term}, {:.1} s later: \
          look for STATE candidate -> leader\n",
-        joined(&split.candidates),
-        began.elapsed().as_secs_f64()
+        join_nodes(&split.candidates),
+        started.elapsed().as_secs_f64()
     ))
 }
 
 impl SplitVote {
-    fn choose(options: &Options, named: &[NodeId]) -> Result<SplitVote, Failure> {
-        let polled = ask_all(options);
-        let leader = leader(answers(&polled)).map(|status| status.node);
-        if let Some(leader) = leader.filter(|leader| named.contains(leader)) {
+    fn choose(options: &Options, requested: &[NodeId]) -> Result<SplitVote, Failure> {
+        let polled = poll_all(options);
+        let leader = leader(statuses_of(&polled)).map(|status| status.node);
+        if let Some(leader) = leader.filter(|leader| requested.contains(leader)) {
             return Err(Failure::Usage(format!("split-vote: {leader} is the leader; name two followers, or no nodes")));
         }
-        let is_up = |node: &NodeId| answers(&polled).any(|status| status.node == *node);
+        let is_up = |node: &NodeId| statuses_of(&polled).any(|status| status.node == *node);
         let others = options.cluster.members().map(|(node, _)| node).filter(|node| Some(*node) != leader);
         let (up, down): (Vec<NodeId>, Vec<NodeId>) = others.partition(is_up);
-        let is_candidate = |node: &NodeId| named.is_empty() || named.contains(node);
+        let is_candidate = |node: &NodeId| requested.is_empty() || requested.contains(node);
         let (candidates, voters): (Vec<NodeId>, Vec<NodeId>) = up.into_iter().partition(is_candidate);
-        if candidates.len() < named.len().max(2) {
+        if candidates.len() < requested.len().max(2) {
             let down: Vec<NodeId> = down.into_iter().filter(is_candidate).collect();
             let help = if down.is_empty() {
                 "use a cluster of at least three nodes".into()
             } else {
-                options.runner().start(&down)
+                options.runner().start_hint(&down)
             };
-            let why = "needs at least two running followers";
-            return Err(Failure::NotDone(format!("split-vote: {why}; help: {help}")));
+            let reason = "needs at least two running followers";
+            return Err(Failure::Failed(format!("split-vote: {reason}; help: {help}")));
         }
         Ok(SplitVote { leader, candidates, voters })
     }
@@ -110,8 +110,8 @@ impl SplitVote {
         lines.push("# These timers fire before any node gets a vote request.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
         // First the pre-vote, then the vote. In both, each voter hears its own candidate first.
-        let own: Vec<String> = candidates.iter().cycle().zip(voters).map(link).collect();
-        let round = [own.join(" "), links(candidates, &others), links(&others, candidates)];
+        let preferred_links: Vec<String> = candidates.iter().cycle().zip(voters).map(link).collect();
+        let round = [preferred_links.join(" "), links(candidates, &others), links(&others, candidates)];
         let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
         lines.extend(steps.map(|links| format!("deliver {links}")));
         lines.extend(candidates.iter().map(|node| format!("see {}: t1 VOTE voted {node}", node.0)));

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::node::limits::{MAX_WATCHERS, PAST_BYTES, WATCHER_BYTES};
+use crate::node::limits::{HISTORY_BYTES, MAX_WATCHERS, WATCHER_BYTES};
 
 /// Identifies a reader. Later watchers have higher numbers.
 pub type ReaderId = u64;
@@ -22,7 +22,7 @@ pub struct LineBuffer {
 
 impl LineBuffer {
     pub fn new() -> LineBuffer {
-        let text = VecDeque::with_capacity(2 * PAST_BYTES);
+        let text = VecDeque::with_capacity(2 * HISTORY_BYTES);
         LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader: STDOUT }
     }
 
@@ -36,13 +36,13 @@ impl LineBuffer {
 
     /// Adds a watcher at the start of the history or at the end of the buffer. Returns its ID and the number of lines
     /// it can already read. Evicts the oldest watcher if there are [`MAX_WATCHERS`].
-    pub fn add_watcher(&mut self, past: bool) -> (ReaderId, u64) {
+    pub fn add_watcher(&mut self, with_history: bool) -> (ReaderId, u64) {
         if self.positions.len() > MAX_WATCHERS
             && let Some(oldest) = self.positions.keys().nth(1).copied()
         {
             self.remove(oldest);
         }
-        let from = if past { self.start_of_past() } else { self.text.len() };
+        let from = if with_history { self.history_start() } else { self.text.len() };
         self.last_reader += 1;
         self.positions.insert(self.last_reader, self.start + from as u64);
         (self.last_reader, self.text.range(from..).filter(|byte| **byte == b'\n').count() as u64)
@@ -54,9 +54,9 @@ impl LineBuffer {
 
     /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns whether the reader has reached the
     /// end, or `None` if it was removed.
-    pub fn read(&mut self, reader: ReaderId, most: usize, out: &mut Vec<u8>) -> Option<bool> {
+    pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
         let from = (self.positions.get(&reader)? - self.start) as usize;
-        let to = self.next_line(from + most);
+        let to = self.next_line(from + max_bytes);
         let (front, back) = self.text.as_slices();
         out.extend(&front[from.min(front.len())..to.min(front.len())]);
         out.extend(&back[from.saturating_sub(front.len())..to.saturating_sub(front.len())]);
@@ -71,17 +71,17 @@ impl LineBuffer {
         let end = self.start + self.text.len() as u64;
         self.positions.retain(|reader, position| *reader == STDOUT || end - *position <= WATCHER_BYTES as u64);
         let needed = self.positions.values().map(|position| (position - self.start) as usize);
-        let unneeded = needed.fold(self.start_of_past(), usize::min);
+        let unneeded = needed.fold(self.history_start(), usize::min);
         self.text.drain(..unneeded);
         self.start += unneeded as u64;
         // Release the memory of a past burst.
-        if self.text.len() <= PAST_BYTES {
-            self.text.shrink_to(2 * PAST_BYTES);
+        if self.text.len() <= HISTORY_BYTES {
+            self.text.shrink_to(2 * HISTORY_BYTES);
         }
     }
 
-    fn start_of_past(&self) -> usize {
-        self.next_line(self.text.len().saturating_sub(PAST_BYTES))
+    fn history_start(&self) -> usize {
+        self.next_line(self.text.len().saturating_sub(HISTORY_BYTES))
     }
 
     /// Returns the index of the first line that starts at or after `at`, or the length of the buffer.
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn each_reader_gets_every_line_once_and_whole() {
+    fn each_reader_gets_every_line_exactly_once() {
         let (mut buffer, mut random) = (LineBuffer::new(), Random::from_seed(1));
         let (mut written, mut read) = (String::new(), [Vec::new(), Vec::new()]);
         let readers = [STDOUT, buffer.add_watcher(false).0];
@@ -110,9 +110,9 @@ mod tests {
             let line = format!("{number} {}\n", "é".repeat(random.below(200) as usize));
             buffer.push(&line);
             written.push_str(&line);
-            if let Some(which) = [0, 1].get(random.below(100) as usize) {
-                assert!(buffer.read(readers[*which], 1 + random.below(60_000) as usize, &mut read[*which]).is_some());
-                assert!(read[*which].ends_with(b"\n"));
+            if let Some(index) = [0, 1].get(random.below(100) as usize) {
+                assert!(buffer.read(readers[*index], 1 + random.below(60_000) as usize, &mut read[*index]).is_some());
+                assert!(read[*index].ends_with(b"\n"));
             }
         }
         for (reader, mut text) in readers.into_iter().zip(read) {
@@ -121,7 +121,7 @@ mod tests {
         }
         let (late, lines) = buffer.add_watcher(true);
         let past = read_all(&mut buffer, late).unwrap();
-        assert!(written.ends_with(&format!("\n{past}")) && (PAST_BYTES - 500..=PAST_BYTES).contains(&past.len()));
+        assert!(written.ends_with(&format!("\n{past}")) && (HISTORY_BYTES - 500..=HISTORY_BYTES).contains(&past.len()));
         assert_eq!(past.lines().count() as u64, lines);
     }
 
@@ -136,7 +136,7 @@ mod tests {
         }
         assert_eq!(read_all(&mut buffer, slow), None);
         assert_eq!(read_all(&mut buffer, STDOUT).map(|text| text.len()), Some(count * 1024));
-        assert!(buffer.text.capacity() <= 2 * PAST_BYTES);
+        assert!(buffer.text.capacity() <= 2 * HISTORY_BYTES);
         (0..MAX_WATCHERS).for_each(|_| _ = buffer.add_watcher(false));
         assert_eq!([fast, STDOUT].map(|reader| read_all(&mut buffer, reader)), [None, Some(String::new())]);
     }

@@ -4,42 +4,42 @@ use std::process::{Command, exit};
 use std::thread;
 use std::time::Duration;
 
-use crate::node::threads::end;
+use crate::node::threads::fatal;
 use crate::wire::fault::MAX_ABSENCE;
 
 /// The exit code after `kill -9`, as shells and Docker show it.
-const KILLED: i32 = 137;
+const KILLED_EXIT_CODE: i32 = 137;
 /// Environment variable that tells a restarted process how many milliseconds to sleep before it starts up.
-const BACK_AFTER_MS: &str = "RAFT_LAB_BACK_AFTER_MS";
+const RESTART_DELAY_VAR: &str = "RAFT_LAB_BACK_AFTER_MS";
 
 /// Exits the process. If `restart_after` is set, runs `restart_command` in its place, which starts up after that delay.
-pub fn crash(again: fn() -> Command, back_after: Option<Duration>) -> ! {
-    match back_after {
-        None => exit(KILLED),
-        Some(time) => end(&start_again(again(), time)),
+pub fn crash(restart_command: fn() -> Command, restart_after: Option<Duration>) -> ! {
+    match restart_after {
+        None => exit(KILLED_EXIT_CODE),
+        Some(delay) => fatal(&exec_restart(restart_command(), delay)),
     }
 }
 
 /// Replaces this process using `exec`, with the same program, arguments and PID. This closes all files and sockets
 /// except the standard streams. Returns an error message on failure.
 #[cfg(unix)]
-fn start_again(mut program: Command, after: Duration) -> String {
+fn exec_restart(mut program: Command, delay: Duration) -> String {
     use std::os::unix::process::CommandExt;
 
-    program.args(std::env::args_os().skip(1)).env(BACK_AFTER_MS, after.as_millis().to_string());
+    program.args(std::env::args_os().skip(1)).env(RESTART_DELAY_VAR, delay.as_millis().to_string());
     let error = program.exec();
     format!("cannot restart: {}: {error}", program.get_program().display())
 }
 
 #[cfg(not(unix))]
-fn start_again(_: Command, _: Duration) -> String {
+fn exec_restart(_: Command, _: Duration) -> String {
     "automatic restart is not supported on this system".to_string()
 }
 
 /// Sleeps for the requested downtime if this process was restarted by a crash fault, and returns that time.
-pub fn stay_away() -> Option<Duration> {
-    let millis = std::env::var(BACK_AFTER_MS).ok()?.parse().ok()?;
-    let time = Duration::from_millis(millis).min(MAX_ABSENCE);
-    thread::sleep(time);
-    Some(time)
+pub fn sleep_if_restarted() -> Option<Duration> {
+    let millis = std::env::var(RESTART_DELAY_VAR).ok()?.parse().ok()?;
+    let delay = Duration::from_millis(millis).min(MAX_ABSENCE);
+    thread::sleep(delay);
+    Some(delay)
 }

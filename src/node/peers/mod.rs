@@ -2,7 +2,7 @@
 //! module sends messages for the raft loop and never accesses the Raft state.
 
 pub mod delayed;
+mod duplicates;
 pub mod faults;
 pub mod link;
-mod rivals;
 pub mod sender;

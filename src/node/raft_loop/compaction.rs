@@ -7,7 +7,7 @@ use super::replica::Replica;
 use super::snapshots::{self, Job};
 use crate::disk::{DiskError, Made, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
 use crate::event::Fact;
-use crate::node::inbox::{Inbox, Incoming, SnapshotWork};
+use crate::node::inbox::{Inbox, Incoming, SnapshotResult};
 use crate::node::queue::Queue;
 use crate::node::shared::Shared;
 use crate::policy::{LogFiles, frees_enough};
@@ -20,17 +20,17 @@ pub struct Compaction {
     /// The jobs for the snapshot thread.
     jobs: Arc<Queue<Job>>,
     /// Only a log with more bytes than this is compacted.
-    log_bytes: u64,
-    making: bool,
+    min_log_bytes: u64,
+    is_writing: bool,
     /// The snapshot whose file is being verified.
-    checking: Option<SnapshotMeta>,
+    verifying: Option<SnapshotMeta>,
     /// The snapshot that replaces the beginning of the log, for followers that need it.
     file: Option<Arc<SnapshotFile>>,
     /// Whole snapshots from leaders that the loop has heard of in this turn: usually one, but more if leaders changed
     /// while the thread was busy.
-    stored: Vec<Stored>,
+    received: Vec<Stored>,
     /// The content of a snapshot that is on disk and will replace the state machine.
-    installed: Option<Store>,
+    installed_store: Option<Store>,
 }
 
 impl Compaction {
@@ -38,60 +38,68 @@ impl Compaction {
     pub fn start(
         receiver: Receiver,
         inbox: Inbox,
-        log_bytes: u64,
+        min_log_bytes: u64,
         file: Option<Arc<SnapshotFile>>,
     ) -> Result<Compaction, String> {
         let jobs = snapshots::start(receiver, inbox)?;
-        let stored = Vec::new();
-        Ok(Compaction { jobs, log_bytes, making: false, checking: None, file, stored, installed: None })
+        let received = Vec::new();
+        Ok(Compaction {
+            jobs,
+            min_log_bytes,
+            is_writing: false,
+            verifying: None,
+            file,
+            received,
+            installed_store: None,
+        })
     }
 
     /// Frees something large in the snapshot thread, or here if too much waits there.
-    pub fn free(&self, what: impl Send + 'static) {
-        self.jobs.try_push(Job::Drop(Box::new(what)));
+    pub fn free(&self, value: impl Send + 'static) {
+        self.jobs.try_push(Job::Drop(Box::new(value)));
     }
 
     /// Handles a result of the snapshot thread. Returns the input for the algorithm, if there is one.
-    pub fn take(&mut self, done: SnapshotWork, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
-        match done {
-            SnapshotWork::Made(Ok(made)) => self.publish(made, replica),
-            SnapshotWork::Made(Err(why)) => self.not_made(why, replica).map(|()| None),
-            SnapshotWork::Checked(checked) => self.checked(checked, replica).map(|()| None),
-            SnapshotWork::Stored(meta, received) => Ok(Some(self.chunk_stored(meta, received?, replica))),
+    pub fn on_result(&mut self, result: SnapshotResult, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
+        match result {
+            SnapshotResult::Made(Ok(made)) => self.publish(made, replica),
+            SnapshotResult::Made(Err(why)) => self.on_snapshot_error(why, replica).map(|()| None),
+            SnapshotResult::Checked(result) => self.on_verified(result, replica).map(|()| None),
+            SnapshotResult::Stored(meta, received) => Ok(Some(self.on_chunk_stored(meta, received?, replica))),
         }
     }
 
     /// Seals a long log, and makes a snapshot if that frees enough. Call it only when all is on disk: the new log file
     /// begins with the state in memory.
-    pub fn seal_if_due(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
+    pub fn compact_if_due(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
         let Replica { raft, wal, store, .. } = &*replica;
-        let files = LogFiles { grown_bytes: wal.grown_bytes(), limit: self.log_bytes };
+        let files = LogFiles { grown_bytes: wal.grown_bytes(), limit: self.min_log_bytes };
         // After a start it takes many steps to apply the log again. A new file would repeat what is not applied.
         let is_applying = store.last_applied() < raft.commit_index();
-        if self.making || is_applying || raft.seal_due(&files).is_none() {
+        if self.is_writing || is_applying || raft.snapshot_due(&files).is_none() {
             return Ok(());
         }
         let is_damaged = self.file.is_none() && raft.snapshot().is_some();
         let snapshot_bytes = self.file.as_ref().map_or(0, |file| file.meta().bytes);
         if is_damaged || frees_enough(snapshot_bytes + wal.log_bytes(), store.strings().bytes()) {
-            return self.make(replica);
+            return self.start_snapshot(replica);
         }
-        if wal.active_bytes() > self.log_bytes {
-            self.free(seal(replica)?);
+        if wal.active_bytes() > self.min_log_bytes {
+            self.free(rotate_log(replica)?);
         }
         Ok(())
     }
 
     /// Seals the log, and lets the thread write a copy of the state machine as a snapshot.
-    fn make(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
-        self.jobs.force_push(Job::Make(seal(replica)?));
-        self.making = true;
+    fn start_snapshot(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
+        self.jobs.force_push(Job::Write(rotate_log(replica)?));
+        self.is_writing = true;
         Ok(())
     }
 
     /// The snapshot is made. It replaces what it was made of, unless a leader's newer one already did.
     fn publish(&mut self, made: Made, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
-        self.making = false;
+        self.is_writing = false;
         match replica.write(replica.status(), |wal| wal.publish(made))? {
             Published::InPlace(file) => {
                 let meta = file.meta();
@@ -106,8 +114,8 @@ impl Compaction {
     }
 
     /// No snapshot was made. The sealed log stays on the disk as it is.
-    fn not_made(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
-        self.making = false;
+    fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
+        self.is_writing = false;
         let DiskError { path, what, no_room: true, .. } = error else { return Err(error) };
         let help =
             "help: free some disk space. The node keeps running, and retries when the log has grown by the same amount";
@@ -117,16 +125,16 @@ impl Compaction {
 
     /// A follower did not take this snapshot, or a piece of it cannot be read. If it is the present one, verify its
     /// file.
-    pub fn check(&mut self, meta: SnapshotMeta) {
-        if let Some(file) = self.file(meta).filter(|_| !self.making && self.checking.is_none()) {
-            self.jobs.force_push(Job::Check(file.clone()));
-            self.checking = Some(meta);
+    pub fn verify(&mut self, meta: SnapshotMeta) {
+        if let Some(file) = self.file(meta).filter(|_| !self.is_writing && self.verifying.is_none()) {
+            self.jobs.force_push(Job::Verify(file.clone()));
+            self.verifying = Some(meta);
         }
     }
 
     /// The file is verified, or this is wrong with it. A newer one may have replaced it since.
-    fn checked(&mut self, checked: Result<(), String>, replica: &mut Replica) -> Result<(), DiskError> {
-        match self.checking.take().zip(checked.err()) {
+    fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica) -> Result<(), DiskError> {
+        match self.verifying.take().zip(result.err()) {
             Some((meta, why)) if self.file(meta).is_some() => {
                 // No follower gets it any more, so none complains of it while there is no room for the new one.
                 self.replace_file(None);
@@ -135,7 +143,7 @@ impl Compaction {
                      trust this disk"
                 );
                 replica.report(Fact::Error { text });
-                if self.making { Ok(()) } else { self.make(replica) }
+                if self.is_writing { Ok(()) } else { self.start_snapshot(replica) }
             }
             _ => Ok(()),
         }
@@ -157,42 +165,42 @@ impl Compaction {
     }
 
     /// A piece of a leader's snapshot is stored, or it was the last piece and the snapshot is wrong.
-    fn chunk_stored(&mut self, meta: SnapshotMeta, received: Received, replica: &Replica) -> Input {
+    fn on_chunk_stored(&mut self, meta: SnapshotMeta, received: Received, replica: &Replica) -> Input {
         match received {
             Received::Through(through) => Input::ChunkStored { meta, through },
             Received::Broken(why) => Input::SnapshotBroken { meta, why },
             Received::Whole(stored) => {
                 let (store, raft) = (&replica.store, &replica.raft);
-                let goes_on = stored.store().goes_on_from(store, raft.committed_after(store.last_applied()));
+                let extends_state = stored.store().descends_from(store, raft.committed_after(store.last_applied()));
                 let identity = stored.identity().clone();
-                self.stored.push(*stored);
-                Input::SnapshotStored { meta, identity, goes_on }
+                self.received.push(*stored);
+                Input::SnapshotStored { meta, identity, goes_on: extends_state }
             }
         }
     }
 
     /// Writes a leader's snapshot and a new log file in place of all that is on disk.
     pub fn install(&mut self, meta: SnapshotMeta, records: &[Record], wal: &mut Wal) -> Result<(), DiskError> {
-        let Some(at) = self.stored.iter().position(|stored| stored.meta() == meta) else {
+        let Some(position) = self.received.iter().position(|stored| stored.meta() == meta) else {
             panic!("the snapshot through {} is installed, but was never stored", meta.last)
         };
-        let (file, store) = wal.install(records, self.stored.swap_remove(at))?;
-        self.installed = Some(store);
+        let (file, store) = wal.install(records, self.received.swap_remove(position))?;
+        self.installed_store = Some(store);
         self.replace_file(Some(file));
         Ok(())
     }
 
     /// The snapshot is on disk: its content replaces the state machine.
-    pub fn installed(&mut self, meta: SnapshotMeta, store: &mut Store) {
-        let Some(new) = self.installed.take().filter(|new| new.last_applied() == meta.last.index) else {
+    pub fn replace_store(&mut self, meta: SnapshotMeta, store: &mut Store) {
+        let Some(new) = self.installed_store.take().filter(|new| new.last_applied() == meta.last.index) else {
             panic!("the snapshot through {} is installed, but was never written", meta.last)
         };
         self.free(std::mem::replace(store, new));
     }
 
     /// Frees the stored snapshots that the algorithm did not want.
-    pub fn forget_stored(&mut self) {
-        let stored = std::mem::take(&mut self.stored);
+    pub fn free_unused_snapshots(&mut self) {
+        let stored = std::mem::take(&mut self.received);
         if !stored.is_empty() {
             self.free(stored);
         }
@@ -211,7 +219,7 @@ impl Compaction {
 }
 
 /// The log goes on in a new file. Returns the state so far, ready to become a snapshot: a copy, which shares all texts.
-fn seal(replica: &mut Replica) -> Result<Sealed, DiskError> {
+fn rotate_log(replica: &mut Replica) -> Result<Sealed, DiskError> {
     let (opening, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
-    replica.write(replica.status(), |wal| wal.seal(&opening, store))
+    replica.write(replica.status(), |wal| wal.rotate(&opening, store))
 }

@@ -10,7 +10,7 @@ use crate::types::Role;
 use crate::types::message::Body;
 
 /// The line for an input that is such a heartbeat, or causes one. Call it before the step.
-pub fn line(raft: &Raft, input: &Input) -> Option<Fact> {
+pub fn log_line(raft: &Raft, input: &Input) -> Option<Fact> {
     match (raft.role(), input) {
         (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => {
             Some(Fact::Client { text: "read: sending an extra heartbeat to check that it is still the leader".into() })

@@ -13,28 +13,28 @@ use crate::wire::fault::Fault;
 
 impl RaftLoop {
     pub(super) fn list_faults(&mut self, reply: ReplyTo) {
-        self.clients.reply(reply, faults::in_force(&self.node));
+        self.clients.reply(reply, faults::list_active(&self.node));
     }
 
     /// Carries out a fault that a client wants, or says why not. Everything is on disk before this call.
-    pub(super) fn fault(&mut self, fault: &Fault, reply: ReplyTo) -> Result<(), DiskError> {
-        if let Some((code, why)) = faults::refused(&self.node, fault) {
-            let text = format!("fault {fault} refused: {why}");
+    pub(super) fn inject_fault(&mut self, fault: &Fault, reply: ReplyTo) -> Result<(), DiskError> {
+        if let Some((code, reason)) = faults::rejection(&self.node, fault) {
+            let text = format!("fault {fault} refused: {reason}");
             self.clients.report(&text, &text, &self.replica);
-            self.clients.reply(reply, Answer::error(code, &why));
+            self.clients.reply(reply, Answer::error(code, &reason));
             return Ok(());
         }
-        faults::announced(&self.node, fault).into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
+        faults::announcement(&self.node, fault).into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
         match fault {
             Fault::Timeout => self.step(vec![Input::ElectionTimeout])?,
             Fault::Timer { runs: false } => self.timers.stop(self.node.clock.now()),
-            Fault::Timer { runs: true } | Fault::Heal => self.timers.go_on(self.node.clock.now()),
+            Fault::Timer { runs: true } | Fault::Heal => self.timers.resume(self.node.clock.now()),
             Fault::Cut { .. } | Fault::Delay { .. } | Fault::Loss { .. } | Fault::Held { .. } => {}
             Fault::Pause { .. } | Fault::Crash { .. } => {}
         }
-        self.node.timers_run.store(self.timers.running(), Relaxed);
-        let over = faults::carry_out(&self.node, fault, |word| self.clients.reply(reply, word));
-        over.into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
+        self.node.timers_running.store(self.timers.is_running(), Relaxed);
+        let end_text = faults::inject(&self.node, fault, |answer| self.clients.reply(reply, answer));
+        end_text.into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
         self.replica.raft.set_window(faults::window(&self.node));
         Ok(())
     }

@@ -10,16 +10,16 @@ use crate::wire::client::NodeStatus;
 impl RaftLoop {
     /// Logs an error from another thread, unless one with the same `key` was logged recently.
     pub(super) fn report_error(&mut self, key: &str, text: &str) {
-        if let Some(text) = self.complaints.say(self.node.clock.now(), key, text) {
+        if let Some(text) = self.repeated_errors.report(self.node.clock.now(), key, text) {
             self.replica.report(Fact::Error { text });
         }
     }
 
     /// Logs the counts of suppressed lines that are due, and the warning about a slow sync.
     pub(super) fn report_deferred_lines(&mut self) {
-        self.clients.report_left_out(&self.replica);
+        self.clients.report_suppressed(&self.replica);
         self.replica.warn_of_slow_sync();
-        for text in self.complaints.overdue(self.node.clock.now()) {
+        for text in self.repeated_errors.overdue(self.node.clock.now()) {
             self.replica.report(Fact::Error { text });
         }
     }
@@ -28,7 +28,7 @@ impl RaftLoop {
     pub(super) fn flush_outdated_lines(&mut self, before: &NodeStatus) {
         let raft = &self.replica.raft;
         if (raft.current_term(), raft.role(), raft.leader()) != (before.term, before.role, before.leader) {
-            self.clients.flush_left_out(&self.replica);
+            self.clients.flush_suppressed(&self.replica);
         }
     }
 

@@ -26,13 +26,13 @@ pub struct Replica {
     /// When the algorithm was last asked to step.
     stepped_at: Duration,
     /// When this node last heard a leader, or as leader a majority. The algorithm forgets it with the leader.
-    heard_at: Option<Duration>,
+    last_contact: Option<Duration>,
     /// Term and role when everything was last on disk.
     on_disk: (Term, Role),
-    meter: Meter,
+    meter: LoadMeter,
     slow_sync: SlowSyncWarning,
     /// The disk has the note that everything through here is committed.
-    noted: Index,
+    saved_commit: Index,
     /// Standard output is behind, so consecutive entries share a line.
     pub uses_ranges: bool,
     /// An earlier process of this node has applied and logged the entries through here.
@@ -42,31 +42,31 @@ pub struct Replica {
 }
 
 /// Measures the load for `status`, about once per second.
-struct Meter {
+struct LoadMeter {
     /// When the present measurement began.
-    since: Duration,
+    started_at: Duration,
     /// How many entries had been written then.
     entries: u64,
     /// The most items that have waited for a turn since then.
-    queue: u64,
+    max_queue_len: u64,
     /// The last measurement: entries per second, and the most items that waited.
-    before: (u64, u64),
+    previous: (u64, u64),
 }
 
-impl Meter {
-    const SPAN: Duration = Duration::from_secs(1);
+impl LoadMeter {
+    const INTERVAL: Duration = Duration::from_secs(1);
 
     /// A turn begins; `items` wait for it.
-    fn turn(&mut self, now: Duration, entries: u64, items: usize) {
-        if now.saturating_sub(self.since) >= Meter::SPAN {
-            let before = (self.entries_per_second(now, entries), self.queue);
-            *self = Meter { since: now, entries, queue: 0, before };
+    fn record(&mut self, now: Duration, entries: u64, items: usize) {
+        if now.saturating_sub(self.started_at) >= LoadMeter::INTERVAL {
+            let previous = (self.entries_per_second(now, entries), self.max_queue_len);
+            *self = LoadMeter { started_at: now, entries, max_queue_len: 0, previous };
         }
-        self.queue = self.queue.max(items as u64);
+        self.max_queue_len = self.max_queue_len.max(items as u64);
     }
 
     fn entries_per_second(&self, now: Duration, entries: u64) -> u64 {
-        let millis = now.saturating_sub(self.since).as_millis().max(1) as u64;
+        let millis = now.saturating_sub(self.started_at).as_millis().max(1) as u64;
         (entries - self.entries) * 1000 / millis
     }
 }
@@ -74,8 +74,8 @@ impl Meter {
 impl Replica {
     pub fn new(node: Arc<Shared>, raft: Raft, wal: Wal, store: Store) -> Replica {
         let (stepped_at, on_disk) = (node.clock.now(), (raft.current_term(), raft.role()));
-        let meter = Meter { since: stepped_at, entries: 0, queue: 0, before: (0, 0) };
-        let noted = raft.commit_to_save().map_or(0, |last| last.index);
+        let meter = LoadMeter { started_at: stepped_at, entries: 0, max_queue_len: 0, previous: (0, 0) };
+        let saved_commit = raft.commit_to_save().map_or(0, |last| last.index);
         let slow_sync = SlowSyncWarning::default();
         Replica {
             node,
@@ -83,29 +83,29 @@ impl Replica {
             wal,
             store,
             stepped_at,
-            heard_at: None,
+            last_contact: None,
             on_disk,
             meter,
             slow_sync,
-            noted,
+            saved_commit,
             uses_ranges: false,
-            committed_at_start: noted,
+            committed_at_start: saved_commit,
             extra_heartbeats: Burst::new(LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
         }
     }
 
-    pub fn turn(&mut self, items: usize) {
-        self.meter.turn(self.node.clock.now(), self.wal.entries(), items);
+    pub fn record_load(&mut self, items: usize) {
+        self.meter.record(self.node.clock.now(), self.wal.entries(), items);
     }
 
     pub fn step(&mut self, inputs: Vec<Input>) -> Ready {
         self.stepped_at = self.node.clock.now();
-        let extra = inputs.iter().find_map(|input| extra_heartbeat::line(&self.raft, input));
+        let extra = inputs.iter().find_map(|input| extra_heartbeat::log_line(&self.raft, input));
         let mut ready = self.raft.step(self.stepped_at, inputs);
         extra.into_iter().for_each(|fact| self.report_extra_heartbeat(fact, &mut ready));
         self.use_ranges_if_needed(&mut ready);
-        if let Some(heard) = self.raft.heard() {
-            self.heard_at = Some(self.stepped_at.saturating_sub(heard));
+        if let Some(elapsed) = self.raft.time_since_contact() {
+            self.last_contact = Some(self.stepped_at.saturating_sub(elapsed));
         }
         ready
     }
@@ -114,10 +114,12 @@ impl Replica {
     fn report_extra_heartbeat(&mut self, fact: Fact, ready: &mut Ready) {
         let (at, term, role) = (self.stepped_at, self.raft.current_term(), self.raft.role());
         // A follower ignores the message of a node that it does not trust.
-        if !ready.events().is_empty() || role == Role::Follower && self.raft.heard() != Some(Duration::ZERO) {
+        if !ready.events().is_empty()
+            || role == Role::Follower && self.raft.time_since_contact() != Some(Duration::ZERO)
+        {
             return;
         }
-        self.extra_heartbeats.add(at);
+        self.extra_heartbeats.record(at);
         if self.extra_heartbeats.end(at).is_none() {
             ready.events().push(Event { at, node: self.node.id, term, role, fact });
         }
@@ -140,11 +142,11 @@ impl Replica {
 
     /// Runs `write`, which waits for the disk. If that takes long, clients get `status` as the node's status.
     pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
-        unpoisoned(self.node.sync.lock()).begin(self.node.clock.now(), status);
-        let written = write(&mut self.wal);
+        unpoisoned(self.node.current_sync.lock()).begin(self.node.clock.now(), status);
+        let result = write(&mut self.wal);
         let now = self.node.clock.now();
-        self.slow_sync.sync_ended(now, unpoisoned(self.node.sync.lock()).end(now));
-        written
+        self.slow_sync.sync_ended(now, unpoisoned(self.node.current_sync.lock()).end(now));
+        result
     }
 
     /// Logs that a sync was slow. Call it between two steps: the lines of a step may have an older term.
@@ -155,15 +157,15 @@ impl Replica {
     }
 
     /// All records of the last step are on disk.
-    pub fn synced(&mut self) {
+    pub fn mark_synced(&mut self) {
         self.on_disk = (self.raft.current_term(), self.raft.role());
     }
 
     /// Notes on the disk what is committed, for the next start.
-    pub fn note_committed(&mut self) {
-        if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.noted) {
-            self.wal.note_committed(LogEnd { last, sum: self.raft.log().sum(last.index) });
-            self.noted = last.index;
+    pub fn save_commit(&mut self) {
+        if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.saved_commit) {
+            self.wal.save_commit(LogEnd { last, sum: self.raft.log().sum(last.index) });
+            self.saved_commit = last.index;
         }
     }
 
@@ -187,27 +189,28 @@ impl Replica {
     }
 
     /// How long ago this node last heard a leader, or as leader a majority.
-    pub fn heard(&self) -> Option<Duration> {
+    pub fn time_since_contact(&self) -> Option<Duration> {
         // `Raft::heard` counts only up to the last step, so the time since then is added. A node alone is its own
         // majority at any time.
         let now = self.node.clock.now();
-        let since = if self.node.cluster.size() > 1 { now.saturating_sub(self.stepped_at) } else { Duration::ZERO };
-        let before = self.heard_at.map(|heard_at| now.saturating_sub(heard_at));
-        self.raft.heard().map(|heard| heard + since).or(before)
+        let since_step =
+            if self.node.cluster.size() > 1 { now.saturating_sub(self.stepped_at) } else { Duration::ZERO };
+        let since_last_leader = self.last_contact.map(|last_contact| now.saturating_sub(last_contact));
+        self.raft.time_since_contact().map(|elapsed| elapsed + since_step).or(since_last_leader)
     }
 
     pub fn status(&self) -> NodeStatus {
         let sent: Vec<_> = self.node.links.values().map(|link| link.sent()).collect();
         let metrics = Metrics {
-            heard: self.heard(),
+            heard: self.time_since_contact(),
             uptime: self.node.clock.uptime(),
             log_bytes: self.wal.log_bytes(),
             syncs: self.wal.syncs(),
             sent: sent.iter().map(|sent| sent.messages).sum(),
             sent_bytes: sent.iter().map(|sent| sent.bytes).sum(),
             entries: self.wal.entries(),
-            entries_per_second: self.meter.before.0,
-            queue: self.meter.before.1,
+            entries_per_second: self.meter.previous.0,
+            queue: self.meter.previous.1,
         };
         questions::status(&self.raft, &self.store, &metrics)
     }

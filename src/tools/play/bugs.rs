@@ -53,15 +53,15 @@ impl Rules for Bug {
         if *self == Bug::HalfIsMajority { votes >= size / 2 } else { Paper.wins(votes, size) }
     }
 
-    fn may_commit(&self, entry: Term, current: Term) -> bool {
-        *self == Bug::CountsOldEntries || Paper.may_commit(entry, current)
+    fn may_commit(&self, entry_term: Term, current_term: Term) -> bool {
+        *self == Bug::CountsOldEntries || Paper.may_commit(entry_term, current_term)
     }
 
-    fn up_to_date(&self, candidate: EntryId, mine: EntryId) -> bool {
+    fn up_to_date(&self, candidate: EntryId, local: EntryId) -> bool {
         match self {
             Bug::VotesForAnyLog => true,
-            Bug::ComparesLengths => candidate.index >= mine.index,
-            _ => Paper.up_to_date(candidate, mine),
+            Bug::ComparesLengths => candidate.index >= local.index,
+            _ => Paper.up_to_date(candidate, local),
         }
     }
 
@@ -70,8 +70,8 @@ impl Rules for Bug {
         false
     }
 
-    fn is_stale(&self, message: &Message, current: Term) -> bool {
+    fn is_stale(&self, message: &Message, current_term: Term) -> bool {
         let is_vote = message.body == Body::RequestVoteReply { granted: true };
-        Paper.is_stale(message, current) && !(is_vote && *self == Bug::BelievesOldVotes)
+        Paper.is_stale(message, current_term) && !(is_vote && *self == Bug::BelievesOldVotes)
     }
 }

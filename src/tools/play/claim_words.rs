@@ -1,7 +1,7 @@
 //! Formats a claim as a sentence: `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
 
-use super::{By, Claim, Word};
-use crate::text::{listed, quote};
+use super::{Claim, Subject, Word};
+use crate::text::{join_with_and, quote};
 
 /// Patterns of common claims (without the term) and their phrases. `$` is an entry id or a string, and `%` a node.
 const PHRASES: [(&str, &str); 20] = [
@@ -29,30 +29,31 @@ const PHRASES: [(&str, &str); 20] = [
 
 impl Claim {
     #[doc(hidden)]
-    pub fn in_words(&self) -> String {
+    pub fn to_sentence(&self) -> String {
         let never = if self.never { " never" } else { "" };
-        let who = match &self.by {
-            By::Judge(promise) => return format!("the run{never} violated \"{promise}\""),
-            By::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
-            By::Nodes(nodes) => listed(nodes) + never,
-            By::Client => format!("the client{never}"),
+        let subject = match &self.by {
+            Subject::Judge(property) => return format!("the run{never} violated \"{property}\""),
+            Subject::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
+            Subject::Nodes(nodes) => join_with_and(nodes) + never,
+            Subject::Client => format!("the client{never}"),
         };
-        let (when, words) = match &self.words[..] {
+        let (term_suffix, words) = match &self.words[..] {
             [Word::Term(term), rest @ ..] => (format!(" in term {term}"), rest),
             all => (String::new(), all),
         };
-        let shown = words.iter().map(|word| match word {
+        let values = words.iter().map(|word| match word {
             Word::Entry(id) => ("$", id.to_string()),
             Word::Text(text) => ("$", quote(text)),
             Word::Term(term) => ("t", format!("t{term}")),
             Word::Other(other) => (if word.kind() == "node_1" { "%" } else { other }, other.clone()),
         });
-        let (form, shown): (Vec<&str>, Vec<String>) = shown.unzip();
-        let Some((_, phrase)) = PHRASES.iter().find(|(known, _)| *known == form.join(" ")) else {
-            return format!("{who} logged {}{when}", shown.join(" "));
+        let (pattern, values): (Vec<&str>, Vec<String>) = values.unzip();
+        let Some((_, phrase)) = PHRASES.iter().find(|(known, _)| *known == pattern.join(" ")) else {
+            return format!("{subject} logged {}{term_suffix}", values.join(" "));
         };
-        let value = |word| form.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
-        let phrase: Vec<&str> = phrase.split(' ').map(|word| value(word).map_or(word, |at| &shown[at])).collect();
-        format!("{who} {}{when}", phrase.join(" "))
+        let value = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
+        let phrase: Vec<&str> =
+            phrase.split(' ').map(|word| value(word).map_or(word, |index| &values[index])).collect();
+        format!("{subject} {}{term_suffix}", phrase.join(" "))
     }
 }

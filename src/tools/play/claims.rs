@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::entries::{Entries, Sought};
 use super::judge;
-use super::members::{Members, ReadClaim, in_words, words};
+use super::members::{Members, ReadClaim, error_text, words};
 use crate::event::Event;
 use crate::text::{Tokens, nearest, number, quote};
 use crate::tools::verify::property::Property;
@@ -22,7 +22,7 @@ use crate::types::{EntryId, NodeId, Role, Term};
 
 /// The words that a claim may use, for each kind of log line. `node_1`, `t1` and `leader` stand for any node, term and
 /// role. `values` marks where entry ids and strings are allowed.
-const FORMS: [&str; 24] = [
+const LINE_FORMATS: [&str; 24] = [
     "START",
     "STATE leader -> leader",
     "TERM t1 -> t1 node_1",
@@ -52,24 +52,24 @@ const FORMS: [&str; 24] = [
 const COLUMNS: &str = "node_1 t1 LEADER";
 /// A client's line consists of one of these requests, its strings, and one of [`REPLIES`].
 const REQUESTS: [&str; 4] = ["append", "put", "append-to", "read"];
-const ANSWERS: [&str; 5] = ["ok entry", "redirect node_1", "no leader", "unknown", "nothing"];
+const REPLIES: [&str; 5] = ["ok entry", "redirect node_1", "no leader", "unknown", "nothing"];
 /// Words that are ignored. They are allowed because users copy them from log lines.
-const SMALL: [&str; 5] = ["from", "to", "on", "for", "by"];
+const FILLER_WORDS: [&str; 5] = ["from", "to", "on", "for", "by"];
 /// The maximum number of words in a claim. No log line has more.
-const MOST_WORDS: usize = 20;
+const MAX_WORDS: usize = 20;
 
 /// An assertion that a run contains a matching line (`see`), or contains none (`never`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// True for `never`, false for `see`.
     never: bool,
-    by: By,
+    by: Subject,
     words: Vec<Word>,
 }
 
 /// Selects the lines that a claim applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum By {
+enum Subject {
     AnyNode,
     /// With `see`, each of these nodes must print a matching line.
     Nodes(Vec<NodeId>),
@@ -111,63 +111,68 @@ impl ReadClaim for Claim {
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let is_name = |word: &str| number(word).is_some() || node_id(word).is_some();
         let (by, text) = match names[..] {
-            ["*"] => (By::Nodes(members.all()), after),
-            ["client"] => (By::Client, after),
-            ["judge"] => return Ok(Claim { never, by: By::Judge(judge::promise(after.trim())?), words: Vec::new() }),
-            [first, ..] if is_name(first) => (By::Nodes(members.some_nodes(&names)?), after),
-            _ => (By::AnyNode, text),
+            ["*"] => (Subject::Nodes(members.all()), after),
+            ["client"] => (Subject::Client, after),
+            ["judge"] => {
+                return Ok(Claim { never, by: Subject::Judge(judge::property(after.trim())?), words: Vec::new() });
+            }
+            [first, ..] if is_name(first) => (Subject::Nodes(members.some_nodes(&names)?), after),
+            _ => (Subject::AnyNode, text),
         };
-        let words = words(text).filter(|word| !SMALL.contains(word));
-        let reader = Reader { is_client: by == By::Client, members, strings };
-        let words = words.map(|word| reader.read(word)).collect::<Result<Vec<_>, _>>()?;
+        let words = words(text).filter(|word| !FILLER_WORDS.contains(word));
+        let parser = WordParser { is_client: by == Subject::Client, members, strings };
+        let words = words.map(|word| parser.read(word)).collect::<Result<Vec<_>, _>>()?;
         match words.len() {
             0 => return Err("expected words from a log line, like: see 1: LEADER STATE".to_string()),
-            1..=MOST_WORDS => {}
-            _ => return Err(format!("a claim has at most {MOST_WORDS} words")),
+            1..=MAX_WORDS => {}
+            _ => return Err(format!("a claim has at most {MAX_WORDS} words")),
         }
         let claim = Claim { never, by, words };
-        claim.check()?;
+        claim.validate()?;
         Ok(claim)
     }
 }
 
 impl Claim {
     /// Returns an error if no line can ever contain these words in this order.
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
-        let is_client = self.by == By::Client;
+        let is_client = self.by == Subject::Client;
         // Lower-case `leader` is a word in a line's message, where it often refers to another node.
         if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
             return Err("write LEADER in upper case for the node's own role".to_string());
         }
-        let forms: Vec<String> = match is_client {
-            true => REQUESTS.iter().flat_map(|ask| ANSWERS.map(|answer| format!("{ask} values {answer}"))).collect(),
+        let formats: Vec<String> = match is_client {
+            true => {
+                REQUESTS.iter().flat_map(|request| REPLIES.map(|answer| format!("{request} values {answer}"))).collect()
+            }
             // Without a topic, only the columns can match. `LEADER t1` is invalid: the term comes before the role.
             false if kinds.iter().all(|kind| is_column(kind)) => vec![format!("{COLUMNS} values")],
-            false => FORMS.iter().map(|form| format!("{COLUMNS} {form}")).collect(),
+            false => LINE_FORMATS.iter().map(|format| format!("{COLUMNS} {format}")).collect(),
         };
-        if forms.iter().any(|form| has_kinds(form, &kinds, is_client)) {
+        if formats.iter().any(|format| matches_format(format, &kinds, is_client)) {
             return Ok(());
         }
-        let shared = |form: &&String| kinds.iter().filter(|kind| form.split(' ').any(|word| word == **kind)).count();
-        let speaker = if is_client { "a client receives" } else { "a node prints" };
-        let nearest = forms
+        let shared_words =
+            |format: &&String| kinds.iter().filter(|kind| format.split(' ').any(|word| word == **kind)).count();
+        let source = if is_client { "a client receives" } else { "a node prints" };
+        let nearest = formats
             .iter()
-            .max_by_key(shared)
-            .map_or("", |form| form)
+            .max_by_key(shared_words)
+            .map_or("", |format| format)
             .replace("values", "\"SET 5\"")
             .replace("entry", "2@1");
-        Err(format!("no line that {speaker} has these words in this order; closest format: {nearest}"))
+        Err(format!("no line that {source} has these words in this order; closest format: {nearest}"))
     }
 
     /// Returns this claim with its indexes and terms offset by `base`, the last log entry when the story starts.
-    pub fn after(&self, from: EntryId) -> Claim {
-        let later = |word: &Word| match word {
-            Word::Entry(id) => Word::Entry(EntryId::new(id.index + from.index, id.term + from.term)),
-            Word::Term(term) => Word::Term(term + from.term),
+    pub fn after(&self, base: EntryId) -> Claim {
+        let shift = |word: &Word| match word {
+            Word::Entry(id) => Word::Entry(EntryId::new(id.index + base.index, id.term + base.term)),
+            Word::Term(term) => Word::Term(term + base.term),
             other => other.clone(),
         };
-        Claim { words: self.words.iter().map(later).collect(), ..self.clone() }
+        Claim { words: self.words.iter().map(shift).collect(), ..self.clone() }
     }
 
     /// Returns the cost of checking the claim against one line: 1 per word, or 8 for a `judge:` claim.
@@ -177,7 +182,7 @@ impl Claim {
 
     /// Returns true for a `judge:` claim.
     pub fn asks_judge(&self) -> bool {
-        matches!(self.by, By::Judge(_))
+        matches!(self.by, Subject::Judge(_))
     }
 
     /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
@@ -187,60 +192,60 @@ impl Claim {
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
         entries: &Entries,
     ) -> Finding {
-        if let By::Judge(promise) = self.by {
-            let events = run.filter_map(|(place, event, _)| Some((place, event?)));
-            return match judge::broken(promise, events) {
+        if let Subject::Judge(property) = self.by {
+            let events = run.filter_map(|(index, event, _)| Some((index, event?)));
+            return match judge::first_violation(property, events) {
                 None if self.never => Finding::Holds(Vec::new()),
-                None => Finding::Kept(promise),
+                None => Finding::Kept(property),
                 Some((lines, why)) if self.never => Finding::Broken(lines, why),
                 Some((lines, _)) => Finding::Holds(lines),
             };
         }
         let mut missing = match &self.by {
-            By::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
-            By::AnyNode | By::Client | By::Judge(_) => vec![None],
+            Subject::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
+            Subject::AnyNode | Subject::Client | Subject::Judge(_) => vec![None],
         };
-        let sought: Vec<Sought> = self.words.iter().map(|word| word.seek(entries)).collect();
+        let queries: Vec<Sought> = self.words.iter().map(|word| word.query(entries)).collect();
         let by = |event: Option<&Event>| match (&self.by, event) {
-            (By::AnyNode, Some(_)) | (By::Client, None) => Some(None),
-            (By::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
+            (Subject::AnyNode, Some(_)) | (Subject::Client, None) => Some(None),
+            (Subject::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
             _ => None,
         };
-        let words = || self.words.iter().zip(&sought);
+        let words = || self.words.iter().zip(&queries);
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).filter(|kind| !is_column(kind)).collect();
         let mut found = Vec::new();
-        for (place, event, text) in run.clone() {
+        for (index, event, text) in run.clone() {
             let Some(by) = by(event) else { continue };
-            if !can_fit(&kinds, event, text) || !words().all(finder(event, text, entries)) {
+            if !topic_can_match(&kinds, event, text) || !words().all(word_matcher(event, text, entries)) {
                 continue;
             }
             if self.never {
-                return Finding::Came(place);
+                return Finding::Came(index);
             }
-            if let Some(at) = missing.iter().position(|one| *one == by) {
-                missing.remove(at);
-                found.push(place);
+            if let Some(position) = missing.iter().position(|node| *node == by) {
+                missing.remove(position);
+                found.push(index);
             }
         }
         let Some(missing) = missing.first().filter(|_| !self.never) else { return Finding::Holds(found) };
         // Find the closest line. Entry ids and strings count double, because they identify what the claim is about.
         let weight = |(word, _): (&Word, &Sought)| if matches!(word, Word::Entry(_) | Word::Text(_)) { 2 } else { 1 };
-        let theirs = run.filter(|(_, event, _)| by(*event) == Some(*missing));
-        let near = theirs.map(|(place, event, text)| {
-            let mut find = finder(event, text, entries);
-            (words().filter(|word| find(*word)).map(weight).sum::<u32>(), place)
+        let subject_lines = run.filter(|(_, event, _)| by(*event) == Some(*missing));
+        let scored = subject_lines.map(|(index, event, text)| {
+            let mut find = word_matcher(event, text, entries);
+            (words().filter(|word| find(*word)).map(weight).sum::<u32>(), index)
         });
-        let nearest = near.max().filter(|(shared, _)| *shared > 0).map(|(_, place)| place);
+        let nearest = scored.max().filter(|(score, _)| *score > 0).map(|(_, index)| index);
         Finding::Missing { by: *missing, nearest }
     }
 }
 
 /// Returns whether the line's topic is compatible with the claim. A plain `VOTE` does not match a pre-vote line.
-fn can_fit(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
+fn topic_can_match(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
     let Some(topic) = event.map(|event| event.fact.topic()) else { return true };
-    let is_question = topic == "VOTE" && text.contains(" pre-vote ");
-    let is_asked_for = kinds.is_empty() || kinds.contains(&"pre-vote");
-    (!is_question || is_asked_for) && kinds.iter().all(|kind| *kind == topic || !is_topic(kind))
+    let is_pre_vote = topic == "VOTE" && text.contains(" pre-vote ");
+    let accepts_pre_vote = kinds.is_empty() || kinds.contains(&"pre-vote");
+    (!is_pre_vote || accepts_pre_vote) && kinds.iter().all(|kind| *kind == topic || !is_topic(kind))
 }
 
 /// Returns true for the columns before the topic, and for strings and entry ids, which may appear anywhere.
@@ -250,14 +255,18 @@ fn is_column(kind: &str) -> bool {
 
 /// Returns true if `word` can appear in the TOPIC column.
 fn is_topic(word: &str) -> bool {
-    FORMS.iter().any(|form| form.split(' ').next() == Some(word))
+    LINE_FORMATS.iter().any(|format| format.split(' ').next() == Some(word))
 }
 
 /// Returns a closure that matches the words of a claim against a line, one per call and in order.
-fn finder<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> impl FnMut((&Word, &Sought)) -> bool {
-    let (mut rest, mut at_columns) = (words(text), true);
-    move |(word, sought)| {
-        let mut take = |word: &str| {
+fn word_matcher<'a>(
+    event: Option<&'a Event>,
+    text: &'a str,
+    entries: &'a Entries,
+) -> impl FnMut((&Word, &Sought)) -> bool {
+    let (mut rest, mut in_columns) = (words(text), true);
+    move |(word, query)| {
+        let mut consume = |word: &str| {
             let mut after = rest.clone();
             let found = after.any(|other| other.trim_end_matches([':', ',']) == word);
             if found {
@@ -265,17 +274,17 @@ fn finder<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> 
             }
             found
         };
-        let is_column = at_columns;
-        at_columns &= word.kind() == "node_1";
+        let is_column = in_columns;
+        in_columns &= word.kind() == "node_1";
         match (word, event) {
             (Word::Entry(id), Some(event)) => entries.is_about(event, *id),
-            (Word::Text(_), Some(event)) => entries.has(event, sought),
+            (Word::Text(_), Some(event)) => entries.has(event, query),
             // A term at the start or after the node matches the TERM column. A later one matches the line's message.
             (Word::Term(term), Some(event)) if is_column => event.term == *term,
-            (Word::Entry(id), None) => take(&id.to_string()),
-            (Word::Text(text), None) => take(&quote(text)),
-            (Word::Term(term), _) => take(&format!("t{term}")),
-            (Word::Other(word), _) => take(word),
+            (Word::Entry(id), None) => consume(&id.to_string()),
+            (Word::Text(text), None) => consume(&quote(text)),
+            (Word::Term(term), _) => consume(&format!("t{term}")),
+            (Word::Other(word), _) => consume(word),
         }
     }
 }
@@ -294,22 +303,23 @@ impl Finding {
 
     /// Returns the reason why the claim fails, or `None` if it holds. `text` looks up a line by its index.
     pub fn why<'a>(&self, text: impl Fn(usize) -> &'a str) -> Option<String> {
-        let near = |nearest: Option<usize>| nearest.map_or(String::new(), |at| format!("; closest line: {}", text(at)));
+        let closest_hint =
+            |nearest: Option<usize>| nearest.map_or(String::new(), |index| format!("; closest line: {}", text(index)));
         match self {
             Finding::Holds(_) => None,
-            Finding::Missing { by: None, nearest } => Some(format!("no matching line{}", near(*nearest))),
+            Finding::Missing { by: None, nearest } => Some(format!("no matching line{}", closest_hint(*nearest))),
             Finding::Missing { by: Some(node), nearest } => {
-                Some(format!("{node} logged no matching line{}", near(*nearest)))
+                Some(format!("{node} logged no matching line{}", closest_hint(*nearest)))
             }
             Finding::Came(line) => Some(format!("found a matching line: {}", text(*line))),
-            Finding::Kept(promise) => Some(format!("nothing breaks {}", promise.short())),
+            Finding::Kept(property) => Some(format!("nothing breaks {}", property.short())),
             Finding::Broken(_, why) => Some(why.clone()),
         }
     }
 }
 
 impl Word {
-    fn of(word: &str) -> Word {
+    fn parse(word: &str) -> Word {
         match (real_id(word), word.strip_prefix('t').and_then(number)) {
             (Some(id), _) => Word::Entry(id),
             (_, Some(term)) => Word::Term(term),
@@ -317,7 +327,7 @@ impl Word {
         }
     }
 
-    fn seek<'a>(&self, entries: &'a Entries) -> Sought<'a> {
+    fn query<'a>(&self, entries: &'a Entries) -> Sought<'a> {
         if let Word::Text(text) = self { entries.seek(text) } else { Sought::default() }
     }
 
@@ -337,12 +347,12 @@ impl Word {
 
 /// Returns whether `format` contains `kinds` in order. Unless `values_in_order` is set, strings and entry ids may
 /// appear anywhere.
-fn has_kinds(line: &str, kinds: &[&str], values_in_order: bool) -> bool {
-    let mut rest = line.split(' ').peekable();
+fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
+    let mut rest = format.split(' ').peekable();
     let mut has = |kind: &str| {
         let is_value = matches!(kind, "text" | "entry");
         if is_value && !values_in_order {
-            return line.contains("values");
+            return format.contains("values");
         }
         loop {
             match rest.peek() {
@@ -359,24 +369,24 @@ fn has_kinds(line: &str, kinds: &[&str], values_in_order: bool) -> bool {
 /// Returns the keywords allowed in a claim about a node, or about a client if `is_client` is set. Roles, numbers and
 /// strings are not included.
 pub fn fixed_words(is_client: bool) -> Vec<&'static str> {
-    let forms = if is_client { [&REQUESTS[..], &ANSWERS].concat() } else { FORMS.to_vec() };
-    let all = forms.into_iter().flat_map(|form| form.split(' '));
+    let formats = if is_client { [&REQUESTS[..], &REPLIES].concat() } else { LINE_FORMATS.to_vec() };
+    let all_words = formats.into_iter().flat_map(|format| format.split(' '));
     let mut words: Vec<&str> =
-        all.filter(|word| !matches!(*word, "t1" | "values" | "entry" | "node_1" | "leader")).collect();
+        all_words.filter(|word| !matches!(*word, "t1" | "values" | "entry" | "node_1" | "leader")).collect();
     words.sort_unstable();
     words.dedup();
     words
 }
 
 /// Parses and validates the words of a claim.
-struct Reader<'a> {
+struct WordParser<'a> {
     is_client: bool,
     members: Members,
     /// The strings that the story has used so far, or `None` if any string is allowed.
     strings: Option<&'a [Arc<str>]>,
 }
 
-impl Reader<'_> {
+impl WordParser<'_> {
     fn known(&self) -> &[Arc<str>] {
         self.strings.unwrap_or_default()
     }
@@ -388,20 +398,20 @@ impl Reader<'_> {
     fn read(&self, word: &str) -> Result<Word, String> {
         let word = word.trim_end_matches([':', ',']);
         if word.starts_with('"') {
-            let string = Tokens::new(word).string("the string").map_err(in_words)?;
+            let string = Tokens::new(word).string("the string").map_err(error_text)?;
             if self.strings.is_none() {
                 return Ok(Word::Text(string.into()));
             }
             return self.string(&string).ok_or_else(|| {
-                let meant = nearest(&string, self.known().iter().map(|known| &**known));
-                let help =
-                    meant.map_or("append it first".to_string(), |meant| format!("did you mean {}?", quote(meant)));
+                let suggestion = nearest(&string, self.known().iter().map(|known| &**known));
+                let help = suggestion
+                    .map_or("append it first".to_string(), |suggestion| format!("did you mean {}?", quote(suggestion)));
                 format!("the string {word} does not appear earlier in the story; {help}")
             });
         }
         let roles = Role::ALL.iter().flat_map(|role| [role.column(), role.name()]);
         let known: Vec<&str> = fixed_words(self.is_client).into_iter().chain(roles).collect();
-        let read = Word::of(word);
+        let read = Word::parse(word);
         if node_id(word).is_some() {
             self.members.node(word)?;
         } else if matches!(read, Word::Other(_)) && !known.contains(&word) {
@@ -415,9 +425,11 @@ impl Reader<'_> {
 
     fn help(&self, word: &str, known: &[&str]) -> String {
         let cases = [word.to_string(), word.to_uppercase(), word.to_lowercase()];
-        let plain = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();
-        let has_it = |known: &&Arc<str>| known.split_whitespace().any(|known| plain(known) == plain(word));
-        let string = self.known().iter().find(has_it);
+        let strip_punctuation = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();
+        let contains_word = |known: &&Arc<str>| {
+            known.split_whitespace().any(|known| strip_punctuation(known) == strip_punctuation(word))
+        };
+        let string = self.known().iter().find(contains_word);
         match cases.iter().find_map(|word| nearest(word, known.iter().copied())) {
             _ if let Some(string) = string => format!("write strings in quotation marks: {}", quote(string)),
             _ if number(word).is_some() => {
@@ -426,7 +438,7 @@ impl Reader<'_> {
             _ if fixed_words(!self.is_client).contains(&word) => {
                 "use client: for replies to a client, and only for those".to_string()
             }
-            Some(meant) => format!("did you mean {meant}?"),
+            Some(suggestion) => format!("did you mean {suggestion}?"),
             None => "remove it; client/docs/play.md lists the allowed words".to_string(),
         }
     }

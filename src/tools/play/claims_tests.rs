@@ -5,14 +5,14 @@ use crate::tools::play::{Said, story};
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
-fn wrong(story: &str) -> Option<String> {
+fn failure(story: &str) -> Option<String> {
     let run = super::super::story(story);
     run.wrong.clone().or_else(|| run.broken().pop())
 }
 
 #[test]
-fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
-    for (claim, why) in [
+fn a_claim_holds_if_a_line_contains_its_words_in_order() {
+    for (claim, expected) in [
         ("see 1: LEADER STATE", None),
         ("see 1: t1 LEADER STATE candidate -> leader", None),
         ("see node_1: LEADER STATE candidate -> leader: ", None),
@@ -37,18 +37,18 @@ fn a_claim_holds_if_a_line_has_its_words_in_their_order() {
         ("see 2: t1 VOTE pre-vote granted", Some("node_2 logged no matching line; closest line: ")),
         ("see 1: TRUNCATE \"x: y\"", Some("node_1 logged no matching line; closest line: ")),
     ] {
-        match (wrong(&format!("{STORY}{claim}")), why) {
+        match (failure(&format!("{STORY}{claim}")), expected) {
             (None, None) => {}
-            (Some(said), Some(part)) if said.contains(part) => {}
-            (said, _) => panic!("{claim}: {said:?}"),
+            (Some(error), Some(part)) if error.contains(part) => {}
+            (error, _) => panic!("{claim}: {error:?}"),
         }
     }
 }
 
 /// Otherwise a typo would make `never` always true.
 #[test]
-fn a_claim_that_no_line_can_ever_have_is_an_error() {
-    for (claim, why) in [
+fn a_claim_that_can_never_match_is_an_error() {
+    for (claim, expected) in [
         ("see", "expected words from a log line"),
         ("never COMIT \"x: y\"", "COMIT is not allowed in a claim; did you mean COMMIT?"),
         ("never commit \"x: y\"", "commit is not allowed in a claim; did you mean COMMIT?"),
@@ -71,28 +71,28 @@ fn a_claim_that_no_line_can_ever_have_is_an_error() {
         ("never COMMIT x: y", "write strings in quotation marks: \"x: y\""),
         ("never 2: leader", "write LEADER in upper case for the node's own role"),
     ] {
-        let said = wrong(&format!("{STORY}{claim}")).unwrap_or_default();
-        assert!(said.starts_with("line 6, ") && said.contains(why), "{claim}: {said}");
+        let error = failure(&format!("{STORY}{claim}")).unwrap_or_default();
+        assert!(error.starts_with("line 6, ") && error.contains(expected), "{claim}: {error}");
     }
 }
 
 /// Users keep stories for years, so these words must remain in the nodes' log lines.
 #[test]
-fn each_form_of_a_claim_is_one_of_a_line() {
+fn every_line_format_matches_a_sample_log_line() {
     let kinds = |line: &str| -> Vec<String> {
-        words(line).map(|word| Word::of(word.trim_end_matches([':', ','])).kind().to_string()).collect()
+        words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).kind().to_string()).collect()
     };
     let lines: Vec<String> = SAMPLE.lines().map(|line| kinds(line).join(" ")).collect();
-    for form in FORMS {
+    for form in LINE_FORMATS {
         let wanted: Vec<&str> = form.split(' ').filter(|word| *word != "values").collect();
-        assert!(lines.iter().any(|line| has_kinds(line, &wanted, true)), "no line has: {form}");
+        assert!(lines.iter().any(|line| matches_format(line, &wanted, true)), "no line has: {form}");
     }
 }
 
 #[test]
-fn a_claim_is_about_its_entry_alone() {
+fn a_string_matches_only_its_own_entry() {
     let long = |end| format!("{}{end}", "long ".repeat(60));
-    let begin = format!(
+    let setup = format!(
         "lab 3\ntimer 1\ndeliver 1->2\nnever 2: VOTE granted\nnever 2: granted\nsee 2: VOTE pre-vote granted\ndeliver\nput 1 \"pets\" \"{}\"\n\
          append 1 \" \"\ndeliver\nappend 1 \"{}\"\ndeliver\npartition 1 | 2 3\nappend 1 \"{}\"\ndeliver\n",
         long("cat"),
@@ -107,45 +107,45 @@ fn a_claim_is_about_its_entry_alone() {
         long("b"),
         long("a")
     );
-    assert_eq!(wrong(&(begin + &claims)), None);
+    assert_eq!(failure(&(setup + &claims)), None);
     // Two leaders of one term have different entries with the same id.
-    let two = "lab 3 bug=1\ntimer 1\ntimer 2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\n\
+    let two_leaders = "lab 3 bug=1\ntimer 1\ntimer 2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\n\
                append 1 \"SET 5\"\nappend 2 \"SET 7\"\nrun 4s\nsee COMMIT \"SET 5\"\n";
-    let story = super::super::story(two);
+    let story = super::super::story(two_leaders);
     let printed = |text: &str| story.lines.iter().any(|line| line.text.contains("COMMIT ") && line.text.contains(text));
     for text in ["SET 5", "SET 7"] {
         let word = if printed(text) { "see" } else { "never" };
-        assert_eq!(wrong(&format!("{two}{word} COMMIT \"{text}\"")), None);
+        assert_eq!(failure(&format!("{two_leaders}{word} COMMIT \"{text}\"")), None);
     }
 }
 
 /// TRUNCATE shows only entry ids, and after a restart a single COMMIT covers all entries of the log.
 #[test]
-fn a_string_is_found_in_the_middle_of_a_line() {
-    let begin = "lab 3\ntimer 1\ndeliver\nappend 1 \"one\"\nappend 1 \"two\"\nappend 1 \"three\"\ndeliver\n\
+fn a_string_is_found_inside_a_range_of_entries() {
+    let setup = "lab 3\ntimer 1\ndeliver\nappend 1 \"one\"\nappend 1 \"two\"\nappend 1 \"three\"\ndeliver\n\
                  partition 1 | 2 3\nappend 1 \"lost\"\nappend 1 \"gone\"\nappend 1 \"last\"\ntimer 2\ndeliver\n\
                  append 2 \"kept\"\nappend 2 \"also\"\ndeliver\nheal\ntimer 2\ndeliver\n\
                  crash 1 2 3\nrestart 1 2 3\ntimer 3\ndeliver\n";
     // The TRUNCATE line also mentions 5@2, the leader's entry at that index, which must not match.
-    let other = wrong(&format!("{begin}see 1: TRUNCATE 5@2")).unwrap_or_default();
+    let other = failure(&format!("{setup}see 1: TRUNCATE 5@2")).unwrap_or_default();
     assert!(other.contains("node_1 logged no matching line"), "{other}");
     let run = story(&format!(
-        "{begin}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
+        "{setup}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
     ));
     assert_eq!((run.wrong.clone(), run.broken()), (None, Vec::new()));
     let proof = |claim: &str| {
-        let said = run.lines.iter().find_map(|line| match &line.said {
+        let indexes = run.lines.iter().find_map(|line| match &line.said {
             Said::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
         });
-        run.lines[said.unwrap()[0]].text.clone()
+        run.lines[indexes.unwrap()[0]].text.clone()
     };
     assert!(proof("see 1: TRUNCATE \"gone\"").contains("5@1..7@1"), "{}", proof("see 1: TRUNCATE \"gone\""));
     assert!(!proof("see *: t3 COMMIT \"two\"").contains("two"), "{}", proof("see *: t3 COMMIT \"two\""));
 }
 
 #[test]
-fn a_claim_in_words_has_the_terms_of_the_cluster() {
+fn a_claim_is_shifted_and_formatted_as_a_sentence() {
     for (never, text, words) in [
         (false, "2: t2 VOTE denied to node_3", "node_2 denied its vote to node_3 in term 7"),
         (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that 12@6 is on node_2"),
@@ -157,6 +157,6 @@ fn a_claim_in_words_has_the_terms_of_the_cluster() {
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         let claim = Claim::read(never, text, Members(3), None).unwrap();
-        assert_eq!(claim.after(EntryId::new(10, 5)).in_words(), words);
+        assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), words);
     }
 }

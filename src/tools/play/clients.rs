@@ -10,37 +10,44 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 impl VirtualCluster {
     /// Submits write requests to a node in one batch. Each command has a label that identifies it in the run's output.
     pub fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
-        self.ask(id, requests.into_iter().filter_map(|(words, command)| Some((words, Request::for_command(command)?))))
+        self.submit(
+            id,
+            requests.into_iter().filter_map(|(label, command)| Some((label, Request::for_command(command)?))),
+        )
     }
 
     /// Submits read requests to a node in one batch. Each is a pair of a label for the run's output and a key.
     pub fn read(&mut self, id: NodeId, reads: Vec<(String, String)>) -> Result<(), String> {
         let get = |key: String| Request::Get { key: key.into(), from: 1, local: false };
-        self.ask(id, reads.into_iter().map(|(words, key)| (words, get(key))))
+        self.submit(id, reads.into_iter().map(|(label, key)| (label, get(key))))
     }
 
     /// Passes labelled requests to a node, which handles them in one step.
-    pub fn ask(&mut self, id: NodeId, requests: impl IntoIterator<Item = (String, Request)>) -> Result<(), String> {
+    pub fn submit(&mut self, id: NodeId, requests: impl IntoIterator<Item = (String, Request)>) -> Result<(), String> {
         let (now, mut inputs) = (self.now, Vec::new());
-        for (words, request) in requests {
-            self.trace.extend([TraceItem::Moved, TraceItem::Client { at: now, request: words.clone(), answer: None }]);
-            match self.node(id).requests.take(request, words, now) {
+        for (label, request) in requests {
+            self.trace.extend([TraceItem::Move, TraceItem::Client { at: now, request: label.clone(), answer: None }]);
+            match self.node(id).requests.submit(request, label, now) {
                 Asked::Algorithm(input) => inputs.push(input),
-                Asked::Node(_, words) => return Err(format!("{words}: a story can only write, read and readmit")),
+                Asked::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
         self.input(id, inputs)
     }
 
-    fn answer(&mut self, request: String, words: String, place: Option<EntryId>) {
-        self.work += request.len() + words.len();
-        self.trace.push(TraceItem::Client { at: self.now, request, answer: Some(ClientAnswer { words, place }) });
+    fn record_reply(&mut self, request: String, text: String, entry_id: Option<EntryId>) {
+        self.work += request.len() + text.len();
+        self.trace.push(TraceItem::Client {
+            at: self.now,
+            request,
+            answer: Some(ClientAnswer { words: text, place: entry_id }),
+        });
     }
 
     pub fn refuse(&mut self, id: NodeId, token: Token, refusal: Refusal) {
         if let Some(response) = self.node(id).requests.refused(token, refusal) {
-            let words = in_short(&response, None);
-            self.answer(response.client, words, None);
+            let text = summarize_reply(&response, None);
+            self.record_reply(response.client, text, None);
         }
     }
 
@@ -48,23 +55,23 @@ impl VirtualCluster {
         let node = self.node(id);
         let applied = node.store.apply(&entry);
         if let Some(response) = node.requests.applied(token, applied) {
-            let place = if let Applied::Ok(place) = applied { Some(place) } else { None };
-            let words = in_short(&response, Some(applied));
-            self.answer(response.client, words, place);
+            let entry_id = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };
+            let text = summarize_reply(&response, Some(applied));
+            self.record_reply(response.client, text, entry_id);
         }
     }
 
-    pub fn serve(&mut self, id: NodeId, token: Token) {
+    pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
         if let Some((Request::Get { key, .. }, request)) = node.requests.confirmed(token) {
-            let words = list_text(&node.store, &key);
-            self.answer(request, words, None);
+            let text = format_list(&node.store, &key);
+            self.record_reply(request, text, None);
         }
     }
 }
 
 /// Formats a reply in the short form that stories use. `applied` is the store's result, if the request was applied.
-fn in_short(Response { request, answer, .. }: &Response<String>, applied: Option<Applied>) -> String {
+fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied: Option<Applied>) -> String {
     match (answer, applied) {
         (Answer::Appended(id), Some(Applied::Repeated(_))) => format!("ok {id} (its first place; not appended again)"),
         (Answer::Appended(id), Some(Applied::Readmitted(_))) => format!("readmitted by {id}"),
@@ -85,7 +92,7 @@ fn in_short(Response { request, answer, .. }: &Response<String>, applied: Option
 }
 
 /// Formats the list stored under `key`. For the lab's log, each string is preceded by its entry id.
-pub fn list_text(store: &Store, key: &str) -> String {
+pub fn format_list(store: &Store, key: &str) -> String {
     let strings: Vec<String> = match store.lists().get(key) {
         _ if key == LOG_KEY => store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect(),
         Some(list) => list.values().iter().map(|text| format!("{text:?}")).collect(),
@@ -94,6 +101,6 @@ pub fn list_text(store: &Store, key: &str) -> String {
     match strings.len() {
         0 => "nothing".to_string(),
         1..=100 => strings.join(", "),
-        all => format!("{all} strings"),
+        count => format!("{count} strings"),
     }
 }

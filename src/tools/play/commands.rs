@@ -2,18 +2,18 @@
 
 use super::instruction::Instruction;
 use super::members::Direction;
+use super::node_loop::STEP_COST;
 use super::state::VirtualCluster;
-use super::turns::STEP;
 use crate::types::{LOG_KEY, NodeId};
 
 impl VirtualCluster {
     pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
         // Charge 1 per message in flight, because `MessageLog::record` scans all of them after each line.
-        self.spend(STEP + self.under_way.len())?;
+        self.charge(STEP_COST + self.in_flight.len())?;
         match instruction {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
             Instruction::Lab { size, pre_vote, bug } => {
-                *self = VirtualCluster::automatic(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
+                *self = VirtualCluster::new_automatic(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
             Instruction::Vote(..) | Instruction::Play(..) => {
@@ -22,11 +22,11 @@ impl VirtualCluster {
             Instruction::Timer(id) => self.timer(*id),
             Instruction::Run(time) => self.run(*time),
             Instruction::DeliverAll => self.deliver_all(),
-            Instruction::Deliver((links, place)) => {
-                self.take(links, *place)?.into_iter().try_for_each(|sent| self.arrive(sent))
+            Instruction::Deliver((links, position)) => {
+                self.take_messages(links, *position)?.into_iter().try_for_each(|envelope| self.deliver(envelope))
             }
-            Instruction::Drop((links, place)) => self.take(links, *place).map(drop),
-            Instruction::Duplicate((links, place)) => self.duplicate(links, *place),
+            Instruction::Drop((links, position)) => self.take_messages(links, *position).map(drop),
+            Instruction::Duplicate((links, position)) => self.duplicate(links, *position),
             Instruction::Write(id, command) => self.propose(*id, vec![(instruction.request(), command.clone())]),
             Instruction::Read(id, key) => {
                 self.read(*id, vec![(instruction.request(), key.as_deref().unwrap_or(LOG_KEY).to_string())])
@@ -42,15 +42,15 @@ impl VirtualCluster {
                 self.heal(links);
                 Ok(())
             }
-            Instruction::Partition(apart) => {
-                self.leave_open(|from, to| !apart.contains(&(from, to)));
+            Instruction::Partition(cut_links) => {
+                self.cut_all_except(|from, to| !cut_links.contains(&(from, to)));
                 Ok(())
             }
         }
     }
 
     /// Heals the links for which `is_open` returns true, and cuts all others.
-    pub fn leave_open(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
+    pub fn cut_all_except(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
         let cut: Vec<Direction> =
             self.members().links().into_iter().filter(|(from, to)| !is_open(*from, *to)).collect();
         self.heal(&self.members().links());

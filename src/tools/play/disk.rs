@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::state::{Installable, Snapshot, VirtualCluster, VirtualNode};
+use super::state::{Snapshot, VerifiedSnapshot, VirtualCluster, VirtualNode};
 use crate::raft::Config;
 use crate::raft::ready::Input;
 use crate::requests::Requests;
@@ -12,18 +12,18 @@ use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 use crate::types::{EntryId, NodeId, Persistent, Record, SnapshotMeta};
 
 impl Snapshot {
-    fn new(store: &Store, last: EntryId, sum: u32) -> Result<Snapshot, String> {
+    fn new(store: &Store, last: EntryId, checksum: u32) -> Result<Snapshot, String> {
         let mut text = Vec::new();
-        let meta = snapshot::write(store, last, sum, &mut text).map_err(|error| error.to_string())?;
+        let meta = snapshot::write(store, last, checksum, &mut text).map_err(|error| error.to_string())?;
         let text = String::from_utf8(text).map_err(|error| error.to_string())?;
         let snapshot = Snapshot { meta, text };
-        let is_same = snapshot.read()? == *store;
-        is_same.then_some(snapshot).ok_or_else(|| "a snapshot reads otherwise than it was written".to_string())
+        let round_trips = snapshot.read()? == *store;
+        round_trips.then_some(snapshot).ok_or_else(|| "a snapshot reads otherwise than it was written".to_string())
     }
 
     /// Parses the snapshot. Fails if the text is corrupt or does not match `meta`.
     pub fn read(&self) -> Result<Store, String> {
-        let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|wrong| wrong.to_string())?;
+        let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|error| error.to_string())?;
         if meta == self.meta { Ok(store) } else { Err(format!("it is {meta:?}, announced was {:?}", self.meta)) }
     }
 }
@@ -39,17 +39,17 @@ impl VirtualNode {
             requests: Requests::new(cluster),
             synced: Persistent::default(),
             snapshot: None,
-            received: None,
-            installable: None,
-            rewrites: false,
-            stored: Vec::new(),
-            stores_slowly: false,
-            writing: None,
+            partial_snapshot: None,
+            verified_snapshot: None,
+            needs_new_snapshot: false,
+            chunk_results: Vec::new(),
+            holds_chunk_results: false,
+            pending_sync: None,
             slow_disk: false,
             inbox: Vec::new(),
             election_deadline: Duration::ZERO,
             next_heartbeat: None,
-            draws: 0,
+            timeouts_drawn: 0,
         }
     }
 
@@ -62,42 +62,46 @@ impl VirtualNode {
             self.synced = Persistent::default();
         }
         for record in records {
-            self.synced.apply(record).map_err(|wrong| format!("{id} wrote a record that cannot follow: {wrong}"))?;
+            self.synced.apply(record).map_err(|error| format!("{id} wrote a record that cannot follow: {error}"))?;
         }
         if let Some(meta) = installs {
-            let come = self.installable.as_ref().filter(|come| come.snapshot.meta == meta);
-            self.snapshot = Some(come.ok_or_else(|| format!("{id} installs what has not come"))?.snapshot.clone());
+            let verified = self.verified_snapshot.as_ref().filter(|verified| verified.snapshot.meta == meta);
+            self.snapshot = Some(verified.ok_or_else(|| format!("{id} installs what has not come"))?.snapshot.clone());
         }
         Ok(())
     }
 
     /// Replaces the state machine with the verified snapshot.
     pub fn install(&mut self, meta: SnapshotMeta) -> Result<(), String> {
-        let written = self.installable.take().filter(|written| written.snapshot.meta == meta);
-        self.store = written.ok_or_else(|| format!("{} installs what was not written", self.config.id))?.store;
+        let verified = self.verified_snapshot.take().filter(|verified| verified.snapshot.meta == meta);
+        self.store = verified.ok_or_else(|| format!("{} installs what was not written", self.config.id))?.store;
         Ok(())
     }
 
     /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the algorithm.
     pub fn store_chunk(&mut self, StoreChunk { meta, offset, data }: StoreChunk) -> Result<(), String> {
         if offset == 0 {
-            self.received = Some(Snapshot { meta, text: String::new() });
+            self.partial_snapshot = Some(Snapshot { meta, text: String::new() });
         }
         let id = self.config.id;
-        let received = self.received.as_mut().filter(|there| there.meta == meta && there.text.len() as u64 == offset);
-        let received = received.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
-        received.text.push_str(&data);
-        let through = received.text.len() as u64;
+        let partial_snapshot = self
+            .partial_snapshot
+            .as_mut()
+            .filter(|partial| partial.meta == meta && partial.text.len() as u64 == offset);
+        let partial_snapshot =
+            partial_snapshot.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
+        partial_snapshot.text.push_str(&data);
+        let through = partial_snapshot.text.len() as u64;
         if through < meta.bytes {
-            self.stored.push(Input::ChunkStored { meta, through });
+            self.chunk_results.push(Input::ChunkStored { meta, through });
             return Ok(());
         }
-        let Some(snapshot) = self.received.take() else { return Ok(()) };
-        self.stored.push(match snapshot.read() {
+        let Some(snapshot) = self.partial_snapshot.take() else { return Ok(()) };
+        self.chunk_results.push(match snapshot.read() {
             Ok(store) => {
                 let identity = store.identity().clone();
-                let goes_on = store.goes_on_from(&self.store, [].iter());
-                self.installable = Some(Installable { snapshot, store });
+                let goes_on = store.descends_from(&self.store, [].iter());
+                self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
                 Input::SnapshotStored { meta, identity, goes_on }
             }
             Err(why) => Input::SnapshotBroken { meta, why },
@@ -107,7 +111,7 @@ impl VirtualNode {
 
     /// Checks the snapshot after a follower has rejected it. If it is corrupt, schedules a rewrite from memory.
     pub fn check_snapshot(&mut self) {
-        self.rewrites = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.read().is_err());
+        self.needs_new_snapshot = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.read().is_err());
     }
 }
 
@@ -116,17 +120,17 @@ impl VirtualCluster {
     pub fn compact(&mut self, id: NodeId) -> Result<(), String> {
         let node = self.node(id);
         let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
-        if node.writing.is_some() {
+        if node.pending_sync.is_some() {
             return Err(format!("{id} waits for its disk"));
         }
         let index = raft.commit_index();
         let last = raft.log().id(index).unwrap_or_default();
-        let (opening, sum) = (raft.opening(index), raft.log().sum(index));
-        node.write(opening, None)?;
-        let snapshot = Snapshot::new(&node.store, last, sum)?;
+        let (base_records, checksum) = (raft.opening(index), raft.log().sum(index));
+        node.write(base_records, None)?;
+        let snapshot = Snapshot::new(&node.store, last, checksum)?;
         let meta = snapshot.meta;
         node.snapshot = Some(snapshot);
-        self.spend(meta.bytes as usize)?;
+        self.charge(meta.bytes as usize)?;
         self.input(id, vec![Input::SnapshotMade { meta }])
     }
 

@@ -14,7 +14,7 @@ use crate::types::{Command, EntryId, Index, NodeId, Term};
 #[derive(Debug, Default)]
 pub struct Entries {
     /// The story's writes, in request order.
-    asked: Vec<Asked>,
+    requested: Vec<RequestedWrite>,
     /// For each term, the entry that precedes its first entry.
     before: BTreeMap<Term, EntryId>,
     /// The last entry of each node's log.
@@ -23,13 +23,13 @@ pub struct Entries {
 
 /// A write that the story has sent to a node.
 #[derive(Debug)]
-struct Asked {
+struct RequestedWrite {
     node: NodeId,
     strings: Vec<Arc<str>>,
     /// The entry as a log line shows it.
     text: EntryText,
     /// The id of the entry, or `None` if the node has not appended it.
-    place: Option<EntryId>,
+    id: Option<EntryId>,
 }
 
 /// The entries that contain a string that a claim searches for.
@@ -38,13 +38,13 @@ pub struct Sought<'a> {
     /// Their texts, for those entries that log lines show in full.
     texts: Vec<&'a EntryText>,
     /// Their ids. There are several if the string was appended more than once.
-    places: BTreeSet<EntryId>,
+    ids: BTreeSet<EntryId>,
 }
 
 impl Entries {
     /// Records that the story has sent `command`, which contains `strings`, to `node`.
-    pub fn ask(&mut self, node: NodeId, command: &Command, strings: Vec<Arc<str>>) {
-        self.asked.push(Asked { node, strings, text: EntryText::of(command), place: None });
+    pub fn record_write(&mut self, node: NodeId, command: &Command, strings: Vec<Arc<str>>) {
+        self.requested.push(RequestedWrite { node, strings, text: EntryText::of(command), id: None });
     }
 
     /// Updates the known entries from a logged event.
@@ -55,8 +55,8 @@ impl Entries {
                 match source {
                     Source::OpensTerm => _ = self.before.insert(event.term, last),
                     Source::Client => {
-                        self.place(event.node, &span.opening, span.first);
-                        self.place(event.node, &span.closing, span.last);
+                        self.assign_id(event.node, &span.opening, span.first);
+                        self.assign_id(event.node, &span.closing, span.last);
                     }
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
@@ -66,36 +66,40 @@ impl Entries {
         }
     }
 
-    fn place(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
-        let is_it = |asked: &&mut Asked| asked.node == node && asked.place.is_none() && asked.text == *text;
-        if let Some(asked) = self.asked.iter_mut().rev().find(is_it) {
-            asked.place = Some(id);
+    fn assign_id(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
+        let is_match = |requested: &&mut RequestedWrite| {
+            requested.node == node && requested.id.is_none() && requested.text == *text
+        };
+        if let Some(requested) = self.requested.iter_mut().rev().find(is_match) {
+            requested.id = Some(id);
         }
     }
 
     /// Finds the entries that contain `string`.
     pub fn seek(&self, string: &str) -> Sought<'_> {
-        let mut sought = Sought::default();
-        for asked in self.asked.iter().filter(|asked| asked.strings.iter().any(|one| **one == *string)) {
-            let is_whole = matches!(asked.text, EntryText::Text(_) | EntryText::Words(_));
-            if is_whole && !sought.texts.contains(&&asked.text) {
-                sought.texts.push(&asked.text);
+        let mut query = Sought::default();
+        for requested in
+            self.requested.iter().filter(|requested| requested.strings.iter().any(|other| **other == *string))
+        {
+            let is_unabridged = matches!(requested.text, EntryText::Text(_) | EntryText::Words(_));
+            if is_unabridged && !query.texts.contains(&&requested.text) {
+                query.texts.push(&requested.text);
             }
-            sought.places.extend(asked.place);
+            query.ids.extend(requested.id);
         }
-        sought
+        query
     }
 
     /// Returns whether `event` covers one of the entries in `query`.
-    pub fn has(&self, event: &Event, sought: &Sought) -> bool {
+    pub fn has(&self, event: &Event, query: &Sought) -> bool {
         if let Fact::Append { span, .. } | Fact::Commit { span } = &event.fact
             && let Span { first, last, closing: text @ (EntryText::Text(_) | EntryText::Words(_)), .. } = span
             && first == last
         {
             // Compare texts, not ids: buggy nodes can have different entries with the same id.
-            return sought.texts.contains(&text);
+            return query.texts.contains(&text);
         }
-        sought.places.iter().any(|id| self.is_about(event, *id))
+        query.ids.iter().any(|id| self.is_about(event, *id))
     }
 
     /// Returns whether `event` covers the entry `id`.
@@ -106,11 +110,11 @@ impl Entries {
             Fact::Compacted { last, .. } | Fact::Installed { last, .. } => (1, *last),
             _ => return false,
         };
-        (first..=last.index).contains(&id.index) && self.at(id.index, last) == id
+        (first..=last.index).contains(&id.index) && self.id_at(id.index, last) == id
     }
 
     /// Returns the id of the entry at `index` in any log that contains `last`.
-    fn at(&self, index: Index, last: EntryId) -> EntryId {
+    fn id_at(&self, index: Index, last: EntryId) -> EntryId {
         let mut term = last.term;
         while let Some(before) = self.before.get(&term).filter(|before| before.index >= index) {
             term = before.term;

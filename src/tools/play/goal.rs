@@ -16,7 +16,7 @@ pub struct Goal {
     /// The number of output lines before the goal.
     pub line: usize,
     /// The minimum number of moves to reach this goal and all earlier ones, if the story gives it.
-    pub fewest: Option<u64>,
+    pub min_moves: Option<u64>,
 }
 
 /// The player's progress. A move is a timer firing, a message delivery, a crash, a restart, or a client request.
@@ -36,17 +36,17 @@ impl Score {
     /// before the first goal. `holds` checks a claim against a range of lines.
     pub fn of(
         goals: &[Goal],
-        given: usize,
+        setup_moves: usize,
         moves: &[usize],
         holds: impl Fn(&Claim, Range<usize>) -> bool,
     ) -> Option<Score> {
-        let fewest = goals.last()?.fewest;
-        let all = moves.len() - 1;
+        let fewest = goals.last()?.min_moves;
+        let line_count = moves.len() - 1;
         let end = goals.iter().try_fold(0, |reached, Goal { claim, line, .. }| {
             // A `judge:` claim also needs the lines before the goal.
             let from = if claim.asks_judge() { 0 } else { reached.max(*line) };
             // Once a claim holds it stays true, so a binary search finds the line that made it true.
-            let (mut before, mut end) = (from, all);
+            let (mut before, mut end) = (from, line_count);
             if !holds(claim, from..end) {
                 return None;
             }
@@ -56,8 +56,12 @@ impl Score {
             }
             Some(end)
         });
-        let since = |moves: usize| moves.saturating_sub(given) as u64;
-        Some(Score { moves: since(moves[all]), reached: end.map(|end| since(moves[end - 1])), fewest })
+        let without_setup = |moves: usize| moves.saturating_sub(setup_moves) as u64;
+        Some(Score {
+            moves: without_setup(moves[line_count]),
+            reached: end.map(|end| without_setup(moves[end - 1])),
+            fewest,
+        })
     }
 }
 
@@ -111,22 +115,23 @@ mod tests {
     }
 
     #[test]
-    fn the_judge_sees_a_broken_promise_once_it_breaks() {
-        let twins = "timer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ndeliver 2->3.1\ndeliver 3->2\ntimer 2";
-        let found = score(&format!("lab 3 pre-vote=off bug=1\ngoal see judge: election-safety\n{twins}")).unwrap();
+    fn a_judge_goal_is_reached_at_the_first_violation() {
+        let two_leaders = "timer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ndeliver 2->3.1\ndeliver 3->2\ntimer 2";
+        let found =
+            score(&format!("lab 3 pre-vote=off bug=1\ngoal see judge: election-safety\n{two_leaders}")).unwrap();
         assert_eq!((found.reached, found.moves, found.fewest), (Some(6), 7, None));
-        let late =
-            score(&format!("lab 3 pre-vote=off bug=1\n{twins}\ngoal see judge: election-safety\ntimer 1")).unwrap();
+        let late = score(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\ngoal see judge: election-safety\ntimer 1"))
+            .unwrap();
         assert_eq!(late.reached, Some(0));
         let claims = "never judge: election-safety\nsee judge: leader-completeness";
-        let broken = story(&format!("lab 3 pre-vote=off bug=1\n{twins}\n{claims}")).broken();
+        let broken = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).broken();
         assert!(broken[0].ends_with("node_1 leads t1, and so does node_2"), "{broken:?}");
         assert!(broken[1].ends_with("nothing breaks leader-completeness"), "{broken:?}");
     }
 
     #[test]
-    fn a_wrong_goal_is_an_error_with_a_fix() {
-        for (text, why) in [
+    fn an_invalid_goal_is_an_error_with_a_hint() {
+        for (text, expected) in [
             ("goal 6", "expected a claim after goal, like: goal see 3: LEADER"),
             ("goal never LEADER", "expected a claim after goal"),
             ("goal six see LEADER", "expected a number of moves before see, got \"six\""),
@@ -139,8 +144,8 @@ mod tests {
             ),
             (&"goal see LEADER\n".repeat(6), "a story has at most 5 goals"),
         ] {
-            let wrong = story(&format!("lab 3\n{text}")).wrong.unwrap_or_default();
-            assert!(wrong.contains(why), "{text}: {wrong}");
+            let error = story(&format!("lab 3\n{text}")).wrong.unwrap_or_default();
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

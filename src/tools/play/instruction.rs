@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::bugs::Bug;
 use super::claims::Claim;
 use super::help::COMMANDS;
-use super::members::{Direction, Members, Messages, ReadClaim, in_words};
+use super::members::{Direction, Members, Messages, ReadClaim, error_text};
 use crate::text::{Tokens, nearest, number, quote};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, NodeId, WriteKind};
 use crate::wire::fault::{MAX_ABSENCE, read_time};
@@ -73,21 +73,19 @@ impl<C: ReadClaim> Instruction<C> {
             return Ok(Instruction::Question(parts.next().unwrap_or_default(), parts.collect()));
         }
         // Accept the curly quotation marks that word processors insert.
-        let straight = if line.contains('"') { line.to_string() } else { line.replace(['“', '”', '„'], "\"") };
-        let (command, rest) = straight.split_once(char::is_whitespace).unwrap_or((&straight, ""));
-        let words: Vec<&str> = rest
-            .split(|letter: char| letter.is_whitespace() || letter == ',')
-            .filter(|word| !word.is_empty())
-            .collect();
+        let normalized = if line.contains('"') { line.to_string() } else { line.replace(['“', '”', '„'], "\"") };
+        let (command, rest) = normalized.split_once(char::is_whitespace).unwrap_or((&normalized, ""));
+        let words: Vec<&str> =
+            rest.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty()).collect();
         Ok(match command {
             "lab" if members.0 > 0 => return Err("a story can have only one lab command".to_string()),
-            "lab" => lab(&words)?,
+            "lab" => parse_lab(&words)?,
             _ if members.0 == 0 => return Err("a story must start with a lab command, like: lab 3".to_string()),
             "timer" => Instruction::Timer(members.one_node(&words)?),
             "run" => {
                 let mut tokens = Tokens::new(rest.trim());
-                let time = read_time(&mut tokens, MAX_ABSENCE).map_err(in_words)?;
-                tokens.end().map_err(in_words)?;
+                let time = read_time(&mut tokens, MAX_ABSENCE).map_err(error_text)?;
+                tokens.end().map_err(error_text)?;
                 Instruction::Run(time)
             }
             "deliver" if words.is_empty() => Instruction::DeliverAll,
@@ -116,16 +114,16 @@ impl<C: ReadClaim> Instruction<C> {
             "cut" => Instruction::Cut(members.some_links(&words)?),
             "heal" if words.is_empty() => Instruction::Heal(members.links()),
             "heal" => Instruction::Heal(members.some_links(&words)?),
-            "partition" => Instruction::Partition(members.apart(rest)?),
+            "partition" => Instruction::Partition(members.partition_links(rest)?),
             "see" | "never" => Instruction::Claim(C::read(command == "never", rest, members, Some(strings))?),
-            "goal" => goal(rest, members)?,
-            "vote" | "play" => for_students(command, &words, members)?,
+            "goal" => parse_goal(rest, members)?,
+            "vote" | "play" => parse_student_command(command, &words, members)?,
             _ => {
                 let mut known: Vec<&str> = COMMANDS.iter().filter_map(|help| help.usage.split(' ').next()).collect();
                 known.extend(["append-to"]);
                 known.dedup();
                 return Err(match nearest(&command.to_lowercase(), known.iter().copied()) {
-                    Some(meant) => format!("unknown command; did you mean {meant}?"),
+                    Some(suggestion) => format!("unknown command; did you mean {suggestion}?"),
                     None => format!("unknown command; expected one of {}", known.join(", ")),
                 });
             }
@@ -159,7 +157,7 @@ impl<C> Instruction<C> {
 }
 
 /// Parses a command that only a student's nodes support: `vote 1 5 2` or `play 2 votes`.
-fn for_students<C>(command: &str, words: &[&str], members: Members) -> Result<Instruction<C>, String> {
+fn parse_student_command<C>(command: &str, words: &[&str], members: Members) -> Result<Instruction<C>, String> {
     match *words {
         [node, term, candidate] if command == "vote" => {
             let term = number(term).ok_or_else(|| format!("expected a term, got {term:?}"))?;
@@ -174,17 +172,17 @@ fn for_students<C>(command: &str, words: &[&str], members: Members) -> Result<In
 }
 
 /// Parses the arguments of `goal`: `6 see 3: LEADER` or `see 3: LEADER`.
-fn goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, String> {
-    let (fewest, claim) = text.split_once("see ").ok_or("expected a claim after goal, like: goal see 3: LEADER")?;
-    let fewest = match fewest.trim() {
+fn parse_goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, String> {
+    let (min_moves, claim) = text.split_once("see ").ok_or("expected a claim after goal, like: goal see 3: LEADER")?;
+    let min_moves = match min_moves.trim() {
         "" => None,
         word => Some(number(word).ok_or_else(|| format!("expected a number of moves before see, got {word:?}"))?),
     };
-    Ok(Instruction::Goal(fewest, C::read(false, claim, members, None)?))
+    Ok(Instruction::Goal(min_moves, C::read(false, claim, members, None)?))
 }
 
 /// Parses the arguments of `lab`: `3`, `5 pre-vote=off` or `3 bug=1`.
-fn lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
+fn parse_lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
     let (size, settings) = words.split_first().ok_or("expected a number of nodes: lab 3")?;
     let size = size.parse().ok().filter(|size| (1..=MAX_CLUSTER_SIZE).contains(size));
     let size = size.ok_or_else(|| format!("a lab must have 1 to {MAX_CLUSTER_SIZE} nodes"))?;

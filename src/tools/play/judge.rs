@@ -8,11 +8,11 @@ use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 
 /// Looks up a property by its short name.
-pub fn promise(name: &str) -> Result<Property, String> {
+pub fn property(name: &str) -> Result<Property, String> {
     let all = || Property::ALL.into_iter();
-    all().find(|promise| promise.short() == name).ok_or_else(|| {
+    all().find(|property| property.short() == name).ok_or_else(|| {
         match nearest(&name.to_lowercase(), all().map(Property::short)) {
-            Some(meant) => format!("unknown property {name:?}; did you mean {meant}?"),
+            Some(suggestion) => format!("unknown property {name:?}; did you mean {suggestion}?"),
             None => format!(
                 "unknown property {name:?}; expected one of {}",
                 all().map(Property::short).collect::<Vec<_>>().join(", ")
@@ -22,13 +22,16 @@ pub fn promise(name: &str) -> Result<Property, String> {
 }
 
 /// Returns the first violation of `property`, if any: the indexes of the lines involved, and an explanation.
-pub fn broken<'a>(promise: Property, run: impl Iterator<Item = (usize, &'a Event)>) -> Option<(Vec<usize>, String)> {
-    let (places, events): (Vec<usize>, Vec<Arc<Event>>) =
+pub fn first_violation<'a>(
+    property: Property,
+    run: impl Iterator<Item = (usize, &'a Event)>,
+) -> Option<(Vec<usize>, String)> {
+    let (indexes, events): (Vec<usize>, Vec<Arc<Event>>) =
         run.map(|(place, event)| (place, Arc::new(event.clone()))).unzip();
     let mut audit = Audit::new();
     let mut violations = events.iter().flat_map(|event| audit.observe(event)).collect::<Vec<_>>();
     violations.extend(audit.finish());
-    let found = violations.into_iter().find(|violation| violation.property == promise)?;
-    let place = |line: &Arc<Event>| events.iter().position(|event| Arc::ptr_eq(event, line)).map(|at| places[at]);
+    let found = violations.into_iter().find(|violation| violation.property == property)?;
+    let place = |line: &Arc<Event>| events.iter().position(|event| Arc::ptr_eq(event, line)).map(|at| indexes[at]);
     Some((found.earlier.iter().chain([&found.event]).filter_map(place).collect(), found.why))
 }

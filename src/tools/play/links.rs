@@ -9,12 +9,12 @@ use crate::types::message::{Body, Message};
 use crate::wire::peer;
 
 /// The maximum number of deliveries, and of timer firings, in one command. It stops endless message storms.
-pub const MAX_AT_ONCE: usize = 10_000;
+pub const MAX_EVENTS_PER_COMMAND: usize = 10_000;
 
 impl VirtualCluster {
     /// Returns whether a message on `link` can be delivered: the link is not cut, and the receiver is up.
     pub fn is_open(&self, link: Direction) -> bool {
-        !self.cut.contains(&link) && self.raft(link.1).is_some()
+        !self.cuts.contains(&link) && self.raft(link.1).is_some()
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, message: &Message) {
@@ -25,7 +25,7 @@ impl VirtualCluster {
         peer::encode(message, &mut line);
         self.work += line.len();
         let (hello, id) = (self.hello(from), self.next_id());
-        self.under_way.push(Envelope { id, link: (from, to), hello, line });
+        self.in_flight.push(Envelope { id, link: (from, to), hello, line });
     }
 
     pub fn next_id(&mut self) -> u64 {
@@ -33,57 +33,57 @@ impl VirtualCluster {
         self.next_id - 1
     }
 
-    pub fn arrive(&mut self, Envelope { link, hello, line, .. }: Envelope) -> Result<(), String> {
+    pub fn deliver(&mut self, Envelope { link, hello, line, .. }: Envelope) -> Result<(), String> {
         if !self.is_open(link) {
             return Ok(());
         }
-        self.trace.push(TraceItem::Moved);
-        let message = peer::decode(&line).map_err(|wrong| format!("{line}: {wrong}"))?;
+        self.trace.push(TraceItem::Move);
+        let message = peer::decode(&line).map_err(|error| format!("{line}: {error}"))?;
         self.input(link.1, vec![Input::Message { from: hello, message }])
     }
 
     /// Delivers messages, including the new ones that this causes, until none is in flight.
     pub fn deliver_all(&mut self) -> Result<(), String> {
-        for _ in 0..MAX_AT_ONCE {
-            if self.under_way.is_empty() {
+        for _ in 0..MAX_EVENTS_PER_COMMAND {
+            if self.in_flight.is_empty() {
                 return Ok(());
             }
-            let next = self.under_way.remove(0);
-            self.arrive(next)?;
+            let next = self.in_flight.remove(0);
+            self.deliver(next)?;
         }
-        Err(format!("messages are still in flight after {MAX_AT_ONCE} deliveries"))
+        Err(format!("messages are still in flight after {MAX_EVENTS_PER_COMMAND} deliveries"))
     }
 
     /// Removes the selected messages from the network, and returns them.
-    pub fn take(&mut self, links: &[Direction], place: Option<usize>) -> Result<Vec<Envelope>, String> {
-        network::take(&mut self.under_way, links, place)
+    pub fn take_messages(&mut self, links: &[Direction], position: Option<usize>) -> Result<Vec<Envelope>, String> {
+        network::take(&mut self.in_flight, links, position)
     }
 
     /// Queues a copy of each selected message, behind all other messages.
-    pub fn duplicate(&mut self, links: &[Direction], place: Option<usize>) -> Result<(), String> {
-        let chosen = network::select(&self.under_way, links, place)?;
+    pub fn duplicate(&mut self, links: &[Direction], position: Option<usize>) -> Result<(), String> {
+        let selected = network::select(&self.in_flight, links, position)?;
         let originals: Vec<Envelope> =
-            self.under_way.iter().filter(|sent| chosen.contains(&sent.id)).cloned().collect();
+            self.in_flight.iter().filter(|envelope| selected.contains(&envelope.id)).cloned().collect();
         for original in originals {
             let id = self.next_id();
             self.work += original.line.len();
-            self.under_way.push(Envelope { id, ..original });
+            self.in_flight.push(Envelope { id, ..original });
         }
-        self.spend(0)
+        self.charge(0)
     }
 
     /// Blocks `links`. In an automatic cluster, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
-        let cut = |sent: &Envelope| links.contains(&sent.link);
-        self.under_way.retain(|sent| !self.automatic || !cut(sent));
-        for (id, fault) in self.cut.cut(links) {
+        let cut = |envelope: &Envelope| links.contains(&envelope.link);
+        self.in_flight.retain(|envelope| !self.automatic || !cut(envelope));
+        for (id, fault) in self.cuts.cut(links) {
             self.log_fault(id, &fault);
         }
     }
 
     /// Unblocks `links`.
     pub fn heal(&mut self, links: &[Direction]) {
-        for (id, fault) in self.cut.heal(links) {
+        for (id, fault) in self.cuts.heal(links) {
             self.log_fault(id, &fault);
         }
     }
@@ -91,7 +91,7 @@ impl VirtualCluster {
 
 /// Shortens a message for display. Omits the checksum and `round=0` (the value until the first read), replaces the data
 /// of a snapshot chunk with its length, and truncates a long message.
-pub fn shortened(line: &str) -> String {
+pub fn abbreviate(line: &str) -> String {
     let mut line = line.to_owned();
     match peer::decode(&line) {
         Ok(Message { body: Body::InstallSnapshot { data, .. }, .. }) => {

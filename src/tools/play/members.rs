@@ -56,26 +56,26 @@ impl Members {
 
     /// Parses a partition, `1 | 2 3` or (as in `client partition`) `1 2,3`, and returns the links to cut. A node that
     /// is in no group is isolated.
-    pub fn apart(self, text: &str) -> Result<Vec<Direction>, String> {
+    pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
         let nodes = |part: &str| {
-            let words = part.split(|letter: char| letter.is_whitespace() || letter == ',');
+            let words = part.split(|c: char| c.is_whitespace() || c == ',');
             words.filter(|word| !word.is_empty()).map(|word| self.node(word)).collect::<Result<Vec<_>, _>>()
         };
         let parts: Vec<Vec<NodeId>> = match text.contains('|') || !text.contains(',') {
             true => text.split('|').map(nodes).collect::<Result<_, _>>()?,
             false => text.split_whitespace().map(nodes).collect::<Result<_, _>>()?,
         };
-        let unclear = text.contains(',')
+        let is_ambiguous = text.contains(',')
             && !text.contains('|')
             && (parts.len() < 2 || text.contains(", ") || text.contains(" ,"));
-        if unclear {
+        if is_ambiguous {
             return Err("expected groups of nodes, like 1 | 2 3".to_string());
         }
-        let all: Vec<String> = parts.iter().flatten().map(ToString::to_string).collect();
-        self.some_nodes(&all.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let names: Vec<String> = parts.iter().flatten().map(ToString::to_string).collect();
+        self.some_nodes(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
         let part = |id| parts.iter().position(|part| part.contains(&id));
-        let is_apart = |link: &Direction| part(link.0).is_none() || part(link.0) != part(link.1);
-        Ok(self.links().into_iter().filter(is_apart).collect())
+        let is_cut = |link: &Direction| part(link.0).is_none() || part(link.0) != part(link.1);
+        Ok(self.links().into_iter().filter(is_cut).collect())
     }
 
     pub fn link(self, word: &str) -> Result<Direction, String> {
@@ -92,9 +92,9 @@ impl Members {
             })?;
             let end = |end: &str| if end == "*" { Ok(None) } else { self.node(end).map(Some) };
             let (from, to) = (end(from)?, end(to)?);
-            let fits = |end: Option<NodeId>, id| end.is_none_or(|end| end == id);
-            let named = self.links().into_iter().filter(|link| fits(from, link.0) && fits(to, link.1));
-            links.extend(named.filter(|link| !links.contains(link)).collect::<Vec<_>>());
+            let end_matches = |end: Option<NodeId>, id| end.is_none_or(|end| end == id);
+            let selected = self.links().into_iter().filter(|link| end_matches(from, link.0) && end_matches(to, link.1));
+            links.extend(selected.filter(|link| !links.contains(link)).collect::<Vec<_>>());
         }
         if links.is_empty() { Err("expected links like 1->2".to_string()) } else { Ok(links) }
     }
@@ -102,10 +102,10 @@ impl Members {
     /// Parses a message selection: `1->2 *->3` selects all messages on these links, `1->2.3` only the third on `1->2`.
     pub fn messages(self, words: &[&str]) -> Result<Messages, String> {
         let [word] = words else { return Ok((self.some_links(words)?, None)) };
-        let Some((link, place)) = word.split_once('.') else { return Ok((self.some_links(words)?, None)) };
-        let place = place.parse().ok().filter(|place| *place > 0);
-        let place = place.ok_or_else(|| format!("expected a message like 1->2.3, got {word:?}"))?;
-        Ok((vec![self.link(link)?], Some(place)))
+        let Some((link, position)) = word.split_once('.') else { return Ok((self.some_links(words)?, None)) };
+        let position = position.parse().ok().filter(|position| *position > 0);
+        let position = position.ok_or_else(|| format!("expected a message like 1->2.3, got {word:?}"))?;
+        Ok((vec![self.link(link)?], Some(position)))
     }
 
     /// Parses a node and at least one string: `1 "SET 5"`. A one-word string needs no quotation marks.
@@ -115,8 +115,8 @@ impl Members {
         let (mut tokens, mut strings) = (Tokens::new(text.trim_start()), Vec::new());
         while strings.is_empty() || !tokens.is_empty() {
             let string = match tokens.peek() {
-                word if word.is_empty() || word.starts_with('"') => tokens.string("the string").map_err(in_words)?,
-                _ => tokens.word("the string").map_err(in_words)?.into(),
+                word if word.is_empty() || word.starts_with('"') => tokens.string("the string").map_err(error_text)?,
+                _ => tokens.word("the string").map_err(error_text)?.into(),
             };
             strings.push(string.into());
         }
@@ -137,13 +137,13 @@ pub trait ReadClaim: Sized {
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 
-pub fn in_words(wrong: TextError) -> String {
-    wrong.to_string()
+pub fn error_text(error: TextError) -> String {
+    error.to_string()
 }
 
 /// Splits a line into words, keeping a trailing `:` or `,`. A quoted string is one word.
 pub fn words(line: &str) -> impl Iterator<Item = &str> + Clone {
     let mut strings = Strings::default();
-    let is_gap = move |letter: char| !strings.step(letter) && letter.is_whitespace();
-    line.split(is_gap).filter(|word| !word.is_empty())
+    let is_separator = move |c: char| !strings.step(c) && c.is_whitespace();
+    line.split(is_separator).filter(|word| !word.is_empty())
 }

@@ -33,18 +33,18 @@ mod goal;
 mod help;
 mod instruction;
 mod judge;
+mod lifecycle;
 mod links;
 mod members;
 pub mod network;
+mod node_loop;
 #[cfg(test)]
 #[path = "../../../tests/search/mod.rs"]
 pub(crate) mod search;
-mod starts;
 mod state;
 #[cfg(test)]
 #[path = "../../../tests/transcripts/mod.rs"]
 mod transcripts;
-mod turns;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -65,8 +65,8 @@ use crate::text::checksum::crc32;
 use crate::text::{TimeOfDay, shorten};
 use crate::types::NodeId;
 use goal::{Goal, MAX_GOALS};
+use lifecycle::START_TIME;
 use network::MessageLog;
-use starts::START;
 use state::{TraceItem, VirtualCluster};
 
 /// The maximum size of a story, in bytes.
@@ -146,64 +146,64 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
     let (mut members, mut strings) = (Members::default(), Vec::new());
     // The minimum number of moves of each goal so far, if the story gives one.
     let mut goals: Vec<Option<u64>> = Vec::new();
-    for (number, words) in (1..).zip(text.lines().map(str::trim)).filter(|(_, words)| !words.is_empty()) {
-        let says = Instruction::read(words, members, &strings).and_then(|says| match says {
+    for (number, line_text) in (1..).zip(text.lines().map(str::trim)).filter(|(_, line_text)| !line_text.is_empty()) {
+        let instruction = Instruction::read(line_text, members, &strings).and_then(|instruction| match instruction {
             Instruction::Goal(..) if goals.len() == MAX_GOALS => Err(format!("a story has at most {MAX_GOALS} goals")),
             Instruction::Snapshot(_) if goals.iter().any(Option::is_some) => {
                 Err("snapshot is not allowed after a goal, because it is not a move".to_string())
             }
-            says => Ok(says),
+            instruction => Ok(instruction),
         });
-        let says = match says {
-            Ok(says) => says,
-            Err(why) => {
-                story.wrong = Some(wrong(number, words, &why));
+        let instruction = match instruction {
+            Ok(instruction) => instruction,
+            Err(reason) => {
+                story.wrong = Some(line_error(number, line_text, &reason));
                 break;
             }
         };
-        match says {
+        match instruction {
             Instruction::Lab { size, .. } => members = Members(size),
             Instruction::Goal(fewest, _) => goals.push(fewest),
             _ => {}
         }
-        strings.extend(says.strings());
-        story.lines.push(Line { number, words: words.to_string(), says });
+        strings.extend(instruction.strings());
+        story.lines.push(Line { number, words: line_text.to_string(), says: instruction });
     }
     story
 }
 
 impl<C> Line<C> {
     /// Formats an error message that quotes this line.
-    pub fn wrong(&self, why: &str) -> String {
-        wrong(self.number, &self.words, why)
+    pub fn error_message(&self, why: &str) -> String {
+        line_error(self.number, &self.words, why)
     }
 }
 
-fn wrong(number: usize, words: &str, why: &str) -> String {
+fn line_error(number: usize, words: &str, why: &str) -> String {
     format!("line {number}, {}: {why}", shorten(words))
 }
 
 /// Plays a story in virtual time.
 pub fn story(text: &str) -> PlayedStory {
-    let Story { lines, wrong: unread } = Story::read(text);
-    let mut run = PlayedStory { wrong: unread, ..PlayedStory::default() };
-    let checksum = lines.iter().fold(0, |sum, line| crc32(crc32(sum, line.words.as_bytes()), b"\n"));
+    let Story { lines, wrong: parse_error } = Story::read(text);
+    let mut run = PlayedStory { wrong: parse_error, ..PlayedStory::default() };
+    let checksum = lines.iter().fold(0, |crc, line| crc32(crc32(crc, line.words.as_bytes()), b"\n"));
     let mut cluster = VirtualCluster { disk_seed: checksum.into(), ..VirtualCluster::default() };
     let (mut markers, mut messages, mut entries) = (BTreeMap::new(), MessageLog::default(), Entries::default());
-    let (mut goals, mut given, mut moves) = (Vec::new(), 0, 0);
+    let (mut goals, mut setup_moves, mut moves) = (Vec::new(), 0, 0);
     for (step, line) in (1..).zip(lines) {
-        let begins = cluster.now.max(START);
+        let started_at = cluster.now.max(START_TIME);
         let said = match &line.says {
             Instruction::Claim(claim) => {
                 // Charge only an eighth: most lines have a different topic than the claim, and are skipped quickly.
                 cluster.work += claim.cost() * run.lines.len() / 8;
-                run.judge(claim, &line, &entries)
+                run.check_claim(claim, &line, &entries)
             }
             Instruction::Goal(fewest, claim) => {
                 if goals.is_empty() {
-                    given = moves;
+                    setup_moves = moves;
                 }
-                goals.push(Goal { claim: claim.clone(), line: run.lines.len(), fewest: *fewest });
+                goals.push(Goal { claim: claim.clone(), line: run.lines.len(), min_moves: *fewest });
                 Said::Goal(
                     line.words.split_once("see ").map_or(String::new(), |(_, claim)| format!("goal see {claim}")),
                 )
@@ -211,10 +211,10 @@ pub fn story(text: &str) -> PlayedStory {
             _ => Said::Story(line.words.clone()),
         };
         if let Instruction::Write(node, command) = &line.says {
-            entries.ask(*node, command, line.says.strings());
+            entries.record_write(*node, command, line.says.strings());
         }
-        if let Err(why) = cluster.play(&line.says) {
-            run.wrong = Some(line.wrong(&why));
+        if let Err(reason) = cluster.play(&line.says) {
+            run.wrong = Some(line.error_message(&reason));
             break;
         }
         let verdict = match &said {
@@ -222,22 +222,22 @@ pub fn story(text: &str) -> PlayedStory {
             Said::Claim { why: Some(_), .. } => ": does not hold",
             _ => "",
         };
-        let text = format!("{} story {}{verdict}", TimeOfDay(begins), line.words);
-        run.lines.push(RunLine { step, moves, at: begins, said, text });
+        let text = format!("{} story {}{verdict}", TimeOfDay(started_at), line.words);
+        run.lines.push(RunLine { step, moves, at: started_at, said, text });
         for item in std::mem::take(&mut cluster.trace) {
             match &item {
-                TraceItem::Moved => moves += 1,
+                TraceItem::Move => moves += 1,
                 TraceItem::Logged(event, _) => entries.learn(event),
                 TraceItem::Client { .. } => {}
             }
             run.lines.extend(run_line(item, &mut markers).map(|line| RunLine { step, moves, ..line }));
         }
-        messages.record(step, &cluster.under_way, |sent| links::shortened(&sent.line));
+        messages.record(step, &cluster.in_flight, |sent| links::abbreviate(&sent.line));
     }
     run.messages = messages.messages;
-    let all: Vec<usize> = run.lines.iter().map(|line| line.moves).chain([moves]).collect();
-    let holds = |claim: &Claim, lines| matches!(claim.judge(run.heard(lines), &entries), Finding::Holds(_));
-    run.score = Score::of(&goals, given, &all, holds);
+    let move_counts: Vec<usize> = run.lines.iter().map(|line| line.moves).chain([moves]).collect();
+    let holds = |claim: &Claim, lines| matches!(claim.judge(run.claimable_lines(lines), &entries), Finding::Holds(_));
+    run.score = Score::of(&goals, setup_moves, &move_counts, holds);
     run
 }
 
@@ -249,17 +249,17 @@ impl PlayedStory {
     }
 
     /// Returns the index, event and text of each line in the range that a claim can match.
-    fn heard(&self, lines: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
-        lines.filter_map(|at| match &self.lines[at] {
-            RunLine { said: Said::Node(event), text, .. } => Some((at, Some(event), &**text)),
-            RunLine { said: Said::Client { answer: Some(_), .. }, text, .. } => Some((at, None, &**text)),
+    fn claimable_lines(&self, lines: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
+        lines.filter_map(|index| match &self.lines[index] {
+            RunLine { said: Said::Node(event), text, .. } => Some((index, Some(event), &**text)),
+            RunLine { said: Said::Client { answer: Some(_), .. }, text, .. } => Some((index, None, &**text)),
             _ => None,
         })
     }
 
-    fn judge(&self, claim: &Claim, line: &Line, entries: &Entries) -> Said {
-        let finding = claim.judge(self.heard(0..self.lines.len()), entries);
-        let why = finding.why(|at| &self.lines[at].text).map(|why| line.wrong(&why));
+    fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> Said {
+        let finding = claim.judge(self.claimable_lines(0..self.lines.len()), entries);
+        let why = finding.why(|at| &self.lines[at].text).map(|why| line.error_message(&why));
         Said::Claim { words: line.words.clone(), finding, why }
     }
 }
@@ -268,18 +268,18 @@ impl PlayedStory {
 fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<RunLine> {
     let line = |at, text, said| Some(RunLine { step: 0, moves: 0, at, said, text });
     match item {
-        TraceItem::Moved => None,
-        TraceItem::Logged(event, words) => {
+        TraceItem::Move => None,
+        TraceItem::Logged(event, message) => {
             let marker = markers.entry(event.node).or_default();
             if matches!(event.fact, Fact::Start { .. }) {
                 *marker = Marker::default();
             }
-            let mark = marker.next(&words);
-            line(event.at, format!("{words} {mark}"), Said::Node(event))
+            let mark = marker.next(&message);
+            line(event.at, format!("{message} {mark}"), Said::Node(event))
         }
         TraceItem::Client { at, request, answer } => {
-            let words = answer.as_ref().map_or("asked", |answer| &answer.words);
-            let text = format!("{} web {request}: {words}", TimeOfDay(at));
+            let message = answer.as_ref().map_or("asked", |answer| &answer.words);
+            let text = format!("{} web {request}: {message}", TimeOfDay(at));
             line(at, text, Said::Client { request, answer })
         }
     }

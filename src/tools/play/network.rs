@@ -15,18 +15,18 @@ pub trait Pending {
 }
 
 /// Returns the ids of the messages on `links`, or only of the one at the given 1-based `position` among them.
-pub fn select(pending: &[impl Pending], links: &[Direction], place: Option<usize>) -> Result<BTreeSet<u64>, String> {
+pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<usize>) -> Result<BTreeSet<u64>, String> {
     let on_links = pending.iter().filter(|message| links.contains(&message.link())).map(Pending::id);
-    let selected: BTreeSet<u64> = match place {
-        Some(place) => on_links.skip(place.wrapping_sub(1)).take(1).collect(),
+    let selected: BTreeSet<u64> = match position {
+        Some(position) => on_links.skip(position.wrapping_sub(1)).take(1).collect(),
         None => on_links.collect(),
     };
     if selected.is_empty() { Err("no such message is in flight".to_string()) } else { Ok(selected) }
 }
 
 /// Removes the messages that [`select`] finds, and returns them in send order.
-pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], place: Option<usize>) -> Result<Vec<M>, String> {
-    let selected = select(pending, links, place)?;
+pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], position: Option<usize>) -> Result<Vec<M>, String> {
+    let selected = select(pending, links, position)?;
     Ok(pending.extract_if(.., |message| selected.contains(&message.id())).collect())
 }
 
@@ -82,16 +82,16 @@ pub struct MessageLog {
 impl MessageLog {
     /// Records the messages that are pending after story line `step`. `text` formats each new message.
     pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut text: impl FnMut(&M) -> String) {
-        let mut gone = std::mem::take(&mut self.pending);
+        let mut remaining = std::mem::take(&mut self.pending);
         for message in pending {
-            let index = gone.remove(&message.id()).unwrap_or_else(|| {
+            let index = remaining.remove(&message.id()).unwrap_or_else(|| {
                 let (from, to) = message.link();
                 self.messages.push(InFlight { from, to, text: text(message), sent: step, gone: None });
                 self.messages.len() - 1
             });
             self.pending.insert(message.id(), index);
         }
-        for index in gone.into_values() {
+        for index in remaining.into_values() {
             self.messages[index].gone = Some(step);
         }
     }

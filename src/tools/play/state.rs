@@ -49,7 +49,7 @@ pub struct ClientAnswer {
 #[derive(Debug)]
 pub enum TraceItem {
     /// The story made a move (see [`Score`](super::Score)).
-    Moved,
+    Move,
     /// A node logged this event, formatted as this line.
     Logged(Event, String),
     /// A client sent a request (`answer` is `None`), or received the reply.
@@ -65,7 +65,7 @@ pub struct Snapshot {
 
 /// A completely received snapshot, and the state parsed from it.
 #[derive(Debug)]
-pub struct Installable {
+pub struct VerifiedSnapshot {
     pub snapshot: Snapshot,
     pub store: Store,
 }
@@ -83,31 +83,31 @@ pub struct VirtualNode {
     /// The snapshot on disk, which replaces a prefix of the log.
     pub snapshot: Option<Snapshot>,
     /// The chunks of a leader's snapshot received so far.
-    pub received: Option<Snapshot>,
+    pub partial_snapshot: Option<Snapshot>,
     /// A received snapshot that is ready to be installed.
-    pub installable: Option<Installable>,
+    pub verified_snapshot: Option<VerifiedSnapshot>,
     /// Set if the snapshot is corrupt and must be rewritten from memory.
-    pub rewrites: bool,
+    pub needs_new_snapshot: bool,
     /// Results of the snapshot thread that have not been passed to the algorithm yet.
-    pub stored: Vec<Input>,
+    pub chunk_results: Vec<Input>,
     /// If set, `chunk_results` are held back until a transcript command releases them.
-    pub stores_slowly: bool,
+    pub holds_chunk_results: bool,
     /// A batch that a slow disk has not synced yet, with the effects that depend on it. See `finish_sync`.
-    pub writing: Option<Unsynced>,
+    pub pending_sync: Option<Unsynced>,
     pub slow_disk: bool,
     /// Inputs queued since the last step. The next step handles them as one batch.
     pub inbox: Vec<Input>,
     pub election_deadline: Duration,
     pub next_heartbeat: Option<Duration>,
     /// The number of election timeouts chosen so far, which determines the next one.
-    pub draws: u64,
+    pub timeouts_drawn: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct VirtualCluster {
     pub now: Duration,
     /// The virtual time that one step of a node takes.
-    pub pace: Duration,
+    pub step_duration: Duration,
     /// If set, connections open and close automatically, faults are logged, and limits are enforced. The command `lab`
     /// sets it. Most transcripts leave it off and use explicit commands instead.
     pub automatic: bool,
@@ -118,8 +118,8 @@ pub struct VirtualCluster {
     pub disk_seed: u64,
     pub window: Window,
     pub nodes: BTreeMap<NodeId, VirtualNode>,
-    pub under_way: Vec<Envelope>,
-    pub cut: Cuts,
+    pub in_flight: Vec<Envelope>,
+    pub cuts: Cuts,
     /// The id of the next message.
     pub next_id: u64,
     /// The cost of the story so far. `node_loop` defines the unit and the limit.

@@ -11,7 +11,7 @@
 use std::collections::VecDeque;
 
 use super::change::Change;
-use super::exchange::{Exchange, Heard, refuses};
+use super::exchange::{Exchange, Heard, is_rejection};
 use super::question::{Page, Question, string};
 use crate::types::{ClientId, EntryId, LOG_KEY, MAX_NUMBER, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -31,14 +31,14 @@ pub struct Changes {
     /// The number of unanswered requests on the current connection.
     in_flight: usize,
     /// An earlier client process may have sent the sequence numbers below this one.
-    sent_earlier: u64,
+    maybe_sent_below: u64,
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
     /// The last committed change, if the next one depends on it.
     last: Option<(EntryId, Change)>,
     /// A read that checks whether the cluster still has `last`. No change is sent until it completes.
-    check: Option<Question>,
-    has_lost: bool,
+    loss_check: Option<Question>,
+    has_lost_writes: bool,
 }
 
 struct Pending {
@@ -68,7 +68,7 @@ pub enum Outcome {
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { next: Some(next), sent_earlier: u64::MAX, ..Changes::default() }
+        Changes { next: Some(next), maybe_sent_below: u64::MAX, ..Changes::default() }
     }
 
     /// Resumes a session in which the store expects the sequence number `expected`. The last [`WINDOW`] changes before
@@ -76,9 +76,9 @@ impl Changes {
     /// that the caller must skip.
     #[doc(hidden)]
     pub fn resume_before(Session { client, seq: expected }: Session) -> (Changes, u64) {
-        let done = expected.saturating_sub(1 + WINDOW as u64);
-        let sent_earlier = expected.saturating_add(WINDOW as u64);
-        (Changes { sent_earlier, ..Changes::resume(Session { client, seq: done + 1 }) }, done)
+        let skipped = expected.saturating_sub(1 + WINDOW as u64);
+        let maybe_sent_below = expected.saturating_add(WINDOW as u64);
+        (Changes { maybe_sent_below, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)
     }
 
     /// Creates a session for unrelated changes, such as those of different users.
@@ -89,14 +89,14 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let was_sent = self.next.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.sent_earlier);
+        let was_sent = self.next.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.maybe_sent_below);
         self.pending.push_back(Pending { change, copies: was_sent.into() });
     }
 
     /// Returns whether the cluster has lost a committed change.
     #[doc(hidden)]
-    pub fn has_lost(&self) -> bool {
-        self.has_lost
+    pub fn has_lost_writes(&self) -> bool {
+        self.has_lost_writes
     }
 
     /// Returns the number of unanswered changes.
@@ -109,27 +109,27 @@ impl Changes {
     }
 
     /// Returns the number of unanswered changes that a node may have appended to its log.
-    pub fn taken(&self) -> usize {
+    pub fn possibly_appended(&self) -> usize {
         self.pending.iter().filter(|pending| pending.copies > 0).count()
     }
 
     /// Removes the oldest pending change after its final reply, and returns its outcome.
-    fn answered(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
+    fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
         self.next.iter_mut().for_each(|next| next.seq += 1);
         self.in_flight -= 1;
         self.pending.pop_front().map_or(Heard::More, |first| Heard::Done(outcome(first.change)))
     }
 
     /// Fails `first` because the cluster has lost a committed change that precedes it.
-    fn lost(&mut self, first: Change) -> Heard<Outcome> {
-        self.has_lost = true;
+    fn report_loss(&mut self, first: Change) -> Heard<Outcome> {
+        self.has_lost_writes = true;
         let last = self.last.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
         Heard::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{last}")))
     }
 }
 
 /// Builds the linearizable read that checks whether the cluster still has this change.
-fn look_for((id, change): &(EntryId, Change)) -> Question {
+fn loss_check_for((id, change): &(EntryId, Change)) -> Question {
     Question::page(match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
             Request::Get { key: write.key.clone(), from: MAX_NUMBER, local: false }
@@ -139,7 +139,7 @@ fn look_for((id, change): &(EntryId, Change)) -> Question {
 }
 
 /// Returns whether the reply to that check shows the change. For a key, only its last modifying entry is known.
-fn is_found((id, change): &(EntryId, Change), page: &Page) -> bool {
+fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
     let text = match change {
         Change::Append(text) => Some(text),
         Change::Write(write) => write.values.first(),
@@ -162,12 +162,12 @@ impl Exchange for Changes {
         self.in_flight = 0;
         // Once a session has committed a change, a gap in its numbers reveals a loss. A new session needs a check.
         let is_new = self.next.is_none_or(|next| next.seq == 1);
-        self.check = self.last.as_ref().filter(|_| is_new).map(look_for);
+        self.loss_check = self.last.as_ref().filter(|_| is_new).map(loss_check_for);
     }
 
     fn unsent(&mut self) -> Vec<Request> {
-        if let Some(check) = &mut self.check {
-            return check.unsent();
+        if let Some(loss_check) = &mut self.loss_check {
+            return loss_check.unsent();
         }
         let Some(Session { client, seq }) = self.next else {
             let is_sent = std::mem::replace(&mut self.in_flight, 1) > 0;
@@ -182,18 +182,18 @@ impl Exchange for Changes {
     }
 
     fn heard(&mut self, answer: Answer) -> Heard<Outcome> {
-        let Some(first) = self.pending.front_mut().filter(|_| self.in_flight > 0 || self.check.is_some()) else {
+        let Some(first) = self.pending.front_mut().filter(|_| self.in_flight > 0 || self.loss_check.is_some()) else {
             return Heard::Retry("sent more answers than expected".to_string());
         };
         let (change, copies) = (first.change.clone(), first.copies);
-        if let Some((check, last)) = self.check.as_mut().zip(self.last.clone()) {
-            return check.heard(answer).and_then(|page| match is_found(&last, &page) {
-                false => self.lost(change),
+        if let Some((loss_check, last)) = self.loss_check.as_mut().zip(self.last.clone()) {
+            return loss_check.heard(answer).and_then(|page| match contains_change(&last, &page) {
+                false => self.report_loss(change),
                 true if self.next.is_none() && copies > 0 => {
                     Heard::Done(Outcome::SessionExpired(change, EXPIRED.into()))
                 }
                 true => {
-                    self.check = None;
+                    self.loss_check = None;
                     Heard::More
                 }
             });
@@ -206,18 +206,18 @@ impl Exchange for Changes {
             other if self.next.is_none() => Heard::Unexpected(other),
             Answer::Appended(id) => {
                 self.last = (!self.are_independent).then_some((id, change));
-                self.answered(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
+                self.complete_first(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
             }
             // The change was applied so long ago that the store no longer remembers the entry.
             Answer::Error { code: ErrorCode::SessionForgotten, .. } => {
-                self.answered(|change| Outcome::Committed(CommittedChange { id: None, change }))
+                self.complete_first(|change| Outcome::Committed(CommittedChange { id: None, change }))
             }
             // This sequence number will always get the same reply, so retrying is pointless.
-            Answer::Error { code: ErrorCode::Full, text } => self.answered(|change| Outcome::Full(change, text)),
+            Answer::Error { code: ErrorCode::Full, text } => self.complete_first(|change| Outcome::Full(change, text)),
             // All earlier numbers were committed, so the store has lost them. It will not apply any later change.
             Answer::Error { code: ErrorCode::SessionGap { .. }, .. } if !self.are_independent => {
                 self.pending.iter_mut().for_each(|pending| pending.copies = 0);
-                self.lost(change)
+                self.report_loss(change)
             }
             Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
                 if copies == 1 {
@@ -229,11 +229,11 @@ impl Exchange for Changes {
                     return Heard::Done(Outcome::SessionExpired(change, text));
                 }
                 // Either way, the next connection first checks for `last`, so that a loss is reported to the user.
-                (self.next, self.sent_earlier) = (None, 0);
+                (self.next, self.maybe_sent_below) = (None, 0);
                 Heard::Retry(EXPIRED.to_string())
             }
             other => {
-                first.copies -= u32::from(refuses(&other));
+                first.copies -= u32::from(is_rejection(&other));
                 Heard::Unexpected(other)
             }
         }

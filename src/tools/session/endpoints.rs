@@ -19,8 +19,8 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the timeout for the next attempt to reach a node, given the duration of the previous one. The upper bound
 /// limits the number of concurrent probes of a frozen node.
 #[doc(hidden)]
-pub fn next_limit(last: Duration) -> Duration {
-    (2 * last).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
+pub fn next_attempt_timeout(last_duration: Duration) -> Duration {
+    (2 * last_duration).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
 }
 
 /// Specifies which nodes may serve a request.
@@ -42,7 +42,7 @@ pub struct Probe {
     /// Whether to also send a `disk` request.
     pub asks_disk: bool,
     limit: Duration,
-    began: Duration,
+    started_at: Duration,
     endpoint: usize,
     id: u64,
 }
@@ -78,20 +78,20 @@ pub struct Endpoint<C> {
     pub(super) not_ready: Option<(Duration, String)>,
     /// A term in which the node may still claim to be the leader, although the client knows of a later leader.
     pub(super) deposed_in: Option<Term>,
-    latest: Latest<C>,
+    latest: ProbeResult<C>,
     /// The id of the newest probe, while it is in flight.
     probe: Option<u64>,
     /// Results of probes up to this id (inclusive) are ignored.
-    outdated: u64,
+    outdated_up_to: u64,
     /// The start time of the last probe.
     probed_at: Option<Duration>,
     /// The duration of the last completed probe.
-    took: Duration,
-    knows_disk: bool,
+    last_duration: Duration,
+    supports_disk_request: bool,
 }
 
 /// The result of the latest probe.
-enum Latest<C> {
+enum ProbeResult<C> {
     Unknown,
     Failed,
     Answered(Box<Probed<C>>),
@@ -107,17 +107,17 @@ impl<C> Endpoint<C> {
             was_slow: false,
             not_ready: None,
             deposed_in: None,
-            latest: Latest::Unknown,
+            latest: ProbeResult::Unknown,
             probe: None,
-            outdated: 0,
+            outdated_up_to: 0,
             probed_at: None,
-            took: Duration::ZERO,
-            knows_disk: true,
+            last_duration: Duration::ZERO,
+            supports_disk_request: true,
         }
     }
 
     pub(super) fn probed(&self) -> Option<&Probed<C>> {
-        if let Latest::Answered(probed) = &self.latest { Some(probed) } else { None }
+        if let ProbeResult::Answered(probed) = &self.latest { Some(probed) } else { None }
     }
 
     /// Returns the status from the latest probe, if that succeeded.
@@ -133,17 +133,17 @@ impl<C> Endpoint<C> {
     }
 
     fn is_unknown(&self) -> bool {
-        matches!(self.latest, Latest::Unknown)
+        matches!(self.latest, ProbeResult::Unknown)
     }
 
     /// Returns whether the latest probe has failed.
     pub fn has_failed(&self) -> bool {
-        matches!(self.latest, Latest::Failed)
+        matches!(self.latest, ProbeResult::Failed)
     }
 
     /// Returns when the next probe is due. A slow probe keeps running alongside the next one, because its connection
     /// may be either lost or just slow.
-    pub(super) fn due(&self, interval: Duration) -> Duration {
+    pub(super) fn next_probe_at(&self, interval: Duration) -> Duration {
         self.probed_at.map_or(Duration::ZERO, |at| at + if self.probe.is_some() { PROBE_TIMEOUT } else { interval })
     }
 }
@@ -157,33 +157,40 @@ pub struct Endpoints<C> {
     redirected: BTreeSet<NodeId>,
     /// The cluster size that the nodes report.
     size: u64,
-    probes: u64,
+    last_probe_id: u64,
     /// If set, [`Whom::Anybody`] selects the node that has applied the most entries.
-    pub(super) wants_news: bool,
+    pub(super) prefers_freshest: bool,
 }
 
 impl<C> Endpoints<C> {
     pub(super) fn new(cluster: &Cluster) -> Endpoints<C> {
         let all: Vec<_> = cluster.members().map(|(_, address)| Endpoint::new(address)).collect();
         let (listed, size) = (all.len(), cluster.size());
-        Endpoints { all, listed, redirected: BTreeSet::new(), size, probes: 0, wants_news: false }
+        Endpoints { all, listed, redirected: BTreeSet::new(), size, last_probe_id: 0, prefers_freshest: false }
     }
 
-    pub(super) fn probe(&mut self, at: usize, now: Duration, asks_disk: bool) -> Probe {
-        self.probes += 1;
-        let endpoint = &mut self.all[at];
-        let limit = next_limit(endpoint.probe.map_or(endpoint.took, |_| endpoint.took.max(PROBE_TIMEOUT)));
-        (endpoint.probe, endpoint.probed_at) = (Some(self.probes), Some(now));
-        let (address, asks_disk) = (endpoint.address.clone(), asks_disk && endpoint.knows_disk);
-        Probe { address, asks_disk, limit, began: now, endpoint: at, id: self.probes }
+    pub(super) fn probe(&mut self, index: usize, now: Duration, asks_disk: bool) -> Probe {
+        self.last_probe_id += 1;
+        let endpoint = &mut self.all[index];
+        let limit = next_attempt_timeout(
+            endpoint.probe.map_or(endpoint.last_duration, |_| endpoint.last_duration.max(PROBE_TIMEOUT)),
+        );
+        (endpoint.probe, endpoint.probed_at) = (Some(self.last_probe_id), Some(now));
+        let (address, asks_disk) = (endpoint.address.clone(), asks_disk && endpoint.supports_disk_request);
+        Probe { address, asks_disk, limit, started_at: now, endpoint: index, id: self.last_probe_id }
     }
 
     /// Records the result of a probe. Returns the index of its endpoint, or `None` if the probe is outdated.
-    pub(super) fn record(&mut self, now: Duration, probe: &Probe, got: Result<Probed<C>, NoAnswer>) -> Option<usize> {
-        let endpoint = self.all.get_mut(probe.endpoint).filter(|endpoint| probe.id > endpoint.outdated)?;
+    pub(super) fn record(
+        &mut self,
+        now: Duration,
+        probe: &Probe,
+        result: Result<Probed<C>, NoAnswer>,
+    ) -> Option<usize> {
+        let endpoint = self.all.get_mut(probe.endpoint).filter(|endpoint| probe.id > endpoint.outdated_up_to)?;
         endpoint.probe.take_if(|newest| *newest == probe.id);
-        (endpoint.outdated, endpoint.took) = (probe.id, now.saturating_sub(probe.began));
-        match got {
+        (endpoint.outdated_up_to, endpoint.last_duration) = (probe.id, now.saturating_sub(probe.started_at));
+        match result {
             Ok(probed) => {
                 let NodeStatus { node, leader, role, term, size, .. } = probed.status;
                 match leader {
@@ -191,11 +198,14 @@ impl<C> Endpoints<C> {
                     Some(leader) => endpoint.problem = Some(format!("says that {leader} is the leader").into()),
                     None => endpoint.problem = Some(format!("is {role} in term {term}, and knows no leader").into()),
                 }
-                endpoint.knows_disk &= !probe.asks_disk || probed.syncing.is_some();
+                endpoint.supports_disk_request &= !probe.asks_disk || probed.syncing.is_some();
                 endpoint.longest_sync = endpoint.longest_sync.max(probed.syncing.unwrap_or_default());
-                (endpoint.node, endpoint.latest, self.size) = (Some(node), Latest::Answered(Box::new(probed)), size);
+                (endpoint.node, endpoint.latest, self.size) =
+                    (Some(node), ProbeResult::Answered(Box::new(probed)), size);
             }
-            Err(why) => (endpoint.problem, endpoint.not_ready, endpoint.latest) = (Some(why), None, Latest::Failed),
+            Err(error) => {
+                (endpoint.problem, endpoint.not_ready, endpoint.latest) = (Some(error), None, ProbeResult::Failed)
+            }
         }
         Some(probe.endpoint)
     }
@@ -203,7 +213,8 @@ impl<C> Endpoints<C> {
     /// Discards all probe results, closes their connections, and marks the probes in flight as outdated.
     pub(super) fn forget_probes(&mut self) {
         for endpoint in &mut self.all {
-            (endpoint.latest, endpoint.probe, endpoint.outdated) = (Latest::Unknown, None, self.probes);
+            (endpoint.latest, endpoint.probe, endpoint.outdated_up_to) =
+                (ProbeResult::Unknown, None, self.last_probe_id);
         }
     }
 
@@ -226,35 +237,37 @@ impl<C> Endpoints<C> {
     }
 
     /// Returns whether every address has a probe result.
-    pub(super) fn are_probed(&self) -> bool {
+    pub(super) fn all_probed(&self) -> bool {
         !self.all.iter().any(Endpoint::is_unknown)
     }
 
     /// Returns whether another round of probes would be useless. If some probes were slow, the cause may be the
     /// client's own link or name server, so the search continues until `is_late` is set and some node has replied
     /// quickly.
-    pub(super) fn are_settled(&self, is_late: bool) -> bool {
-        let is_quick = |endpoint: &Endpoint<C>| endpoint.took < PROBE_TIMEOUT;
-        let has_quick_answer = self.answers().any(|(at, _)| is_quick(&self.all[at]));
-        self.are_probed() && (self.all.iter().all(is_quick) || is_late && has_quick_answer)
+    pub(super) fn is_search_exhausted(&self, is_late: bool) -> bool {
+        let is_quick = |endpoint: &Endpoint<C>| endpoint.last_duration < PROBE_TIMEOUT;
+        let has_quick_answer = self.statuses().any(|(index, _)| is_quick(&self.all[index]));
+        self.all_probed() && (self.all.iter().all(is_quick) || is_late && has_quick_answer)
     }
 
     /// Selects the endpoint that can serve the requests, and takes its connection. If `must_choose` is set, does not
     /// wait for probes that might find a better one.
-    pub(super) fn take(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
+    pub(super) fn select(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
         // Nodes that are not ready rank last, and are tried round-robin.
-        let rank = |at: &usize| (self.all[*at].not_ready.as_ref().map(|(when, _)| *when), self.all[*at].was_slow);
-        let first = |fits: &dyn Fn(&Endpoint<C>) -> bool| {
-            (0..self.all.len()).filter(|at| fits(&self.all[*at])).min_by_key(rank)
+        let rank =
+            |index: &usize| (self.all[*index].not_ready.as_ref().map(|(when, _)| *when), self.all[*index].was_slow);
+        let first = |predicate: &dyn Fn(&Endpoint<C>) -> bool| {
+            (0..self.all.len()).filter(|index| predicate(&self.all[*index])).min_by_key(rank)
         };
-        let with_status = |fits: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(fits));
-        let at = match whom {
+        let with_status =
+            |predicate: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(predicate));
+        let index = match whom {
             Whom::Leader => self.leader(must_choose),
-            Whom::Anybody if self.wants_news => self
-                .answers()
-                .filter(|(_, status)| !status.has_conflicting_log() && (must_choose || self.are_probed()))
-                .min_by_key(|(at, status)| (rank(at), Reverse(status.applied), status.leader.is_none()))
-                .map(|(at, _)| at),
+            Whom::Anybody if self.prefers_freshest => self
+                .statuses()
+                .filter(|(_, status)| !status.has_conflicting_log() && (must_choose || self.all_probed()))
+                .min_by_key(|(index, status)| (rank(index), Reverse(status.applied), status.leader.is_none()))
+                .map(|(index, _)| index),
             Whom::Anybody if must_choose => with_status(&|status| !status.has_conflicting_log()),
             Whom::Anybody => first(&|endpoint| {
                 !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
@@ -263,42 +276,44 @@ impl<C> Endpoints<C> {
             // If another node is the leader, the reply is a redirect, which is not followed.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
         }?;
-        let Latest::Answered(probed) = std::mem::replace(&mut self.all[at].latest, Latest::Unknown) else {
+        let ProbeResult::Answered(probed) = std::mem::replace(&mut self.all[index].latest, ProbeResult::Unknown) else {
             return None;
         };
         self.forget_probes();
-        Some((at, *probed))
+        Some((index, *probed))
     }
 
-    fn answers(&self) -> impl Iterator<Item = (usize, &NodeStatus)> {
-        self.all.iter().enumerate().filter_map(|(at, endpoint)| Some((at, endpoint.status()?)))
+    fn statuses(&self) -> impl Iterator<Item = (usize, &NodeStatus)> {
+        self.all.iter().enumerate().filter_map(|(index, endpoint)| Some((index, endpoint.status()?)))
     }
 
     /// Returns the endpoint of the newest term's leader, or of a follower that can supply its address.
     fn leader(&self, must_choose: bool) -> Option<usize> {
-        let can_choose = must_choose || self.are_probed();
+        let can_choose = must_choose || self.all_probed();
         // A deposed leader may not know it yet, so wait for a majority: one of them knows the newest term.
-        if !can_choose && self.answers().count() <= self.listed / 2 {
+        if !can_choose && self.statuses().count() <= self.listed / 2 {
             return None;
         }
-        let informed = || self.answers().filter(|(_, status)| status.leader.is_some());
-        let term = informed().map(|(_, status)| status.term).max()?;
-        let informed =
-            || informed().filter(|(at, status)| status.term == term && self.all[*at].deposed_in != Some(term));
-        let leader =
-            informed().filter(|(_, status)| status.leads()).min_by_key(|(at, _)| self.all[*at].problem.is_some());
-        let followers = informed().filter(|(_, status)| can_choose && self.lacks_leader_of(status));
-        leader.or(followers.min_by_key(|(at, _)| self.all[*at].was_slow)).map(|(at, _)| at)
+        let with_leader = || self.statuses().filter(|(_, status)| status.leader.is_some());
+        let term = with_leader().map(|(_, status)| status.term).max()?;
+        let with_leader =
+            || with_leader().filter(|(index, status)| status.term == term && self.all[*index].deposed_in != Some(term));
+        let leader = with_leader()
+            .filter(|(_, status)| status.leads())
+            .min_by_key(|(index, _)| self.all[*index].problem.is_some());
+        let followers = with_leader().filter(|(_, status)| can_choose && self.needs_redirect(status));
+        leader.or(followers.min_by_key(|(index, _)| self.all[*index].was_slow)).map(|(index, _)| index)
     }
 
     /// Returns whether the address of this follower's leader may be missing or wrong. The client requests a redirect
     /// only in that case, because the follower logs each one, and its address is often unusable outside the nodes'
     /// network.
-    fn lacks_leader_of(&self, follower: &NodeStatus) -> bool {
+    fn needs_redirect(&self, follower: &NodeStatus) -> bool {
         let Some(leader) = follower.leader else { return false };
-        let is_known = self.redirected.contains(&leader) || self.all.iter().any(|at| at.node == Some(leader));
+        let is_known =
+            self.redirected.contains(&leader) || self.all.iter().any(|endpoint| endpoint.node == Some(leader));
         let list_is_short = (self.listed as u64) < self.size;
-        let runs_elsewhere = self.are_probed() && follower.peers.contains(&(leader, true));
+        let runs_elsewhere = self.all_probed() && follower.peers.contains(&(leader, true));
         !is_known && (list_is_short || runs_elsewhere)
     }
 
@@ -314,8 +329,9 @@ impl<C> Endpoints<C> {
 
     /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
-        let is_crowded = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|no| no.why == Why::Crowded);
-        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_crowded(endpoint));
+        let is_overloaded =
+            |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|problem| problem.why == Why::Crowded);
+        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_overloaded(endpoint));
         self.size.saturating_sub(down.count() as u64) > self.size / 2
     }
 }

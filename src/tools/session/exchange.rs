@@ -36,14 +36,14 @@ impl<T> Heard<T> {
         match self {
             Heard::Done(outcome) => next(outcome),
             Heard::More => Heard::More,
-            Heard::Retry(why) => Heard::Retry(why),
+            Heard::Retry(reason) => Heard::Retry(reason),
             Heard::Unexpected(answer) => Heard::Unexpected(answer),
         }
     }
 }
 
 /// Returns whether `answer` proves that the node has not appended the request to its log.
-pub(super) fn refuses(answer: &Answer) -> bool {
+pub(super) fn is_rejection(answer: &Answer) -> bool {
     use ErrorCode::{BadRequest, Busy, CannotReadmit, NoLeader, TooManyConnections, UnknownCommand};
     match answer {
         Answer::Redirect { .. } => true,

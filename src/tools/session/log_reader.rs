@@ -37,13 +37,14 @@ impl LogReader {
         LogReader { from, local, last: None, next: None, question: None }
     }
 
-    fn take(&mut self, mut page: Page) -> Read {
+    fn accept_page(&mut self, mut page: Page) -> Read {
         let Answer::End { next, commit } = page.end else { return Read::Page(page) };
         if let Some((id, text)) = self.last.clone().filter(|_| self.next.is_none()) {
             // An entry may have several strings.
-            let is_old = |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
-            let old = page.items.partition_point(is_old);
-            if page.items.drain(..old).next_back() != Some(Answer::Entry { id, text }) {
+            let is_repeated =
+                |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
+            let repeated = page.items.partition_point(is_repeated);
+            if page.items.drain(..repeated).next_back() != Some(Answer::Entry { id, text }) {
                 return if self.local && commit < id.index { Read::Behind(id) } else { Read::Replaced(id) };
             }
         }
@@ -71,7 +72,7 @@ impl Exchange for LogReader {
         let Some(question) = &mut self.question else { return Heard::Unexpected(answer) };
         question.heard(answer).and_then(|page| {
             self.question = None;
-            Heard::Done(self.take(page))
+            Heard::Done(self.accept_page(page))
         })
     }
 

@@ -92,8 +92,8 @@ impl From<&Answer> for NoAnswer {
 
 impl NoAnswer {
     /// Creates the error for a node that refused to inject a fault.
-    pub fn declined(how: &str) -> NoAnswer {
-        NoAnswer { why: Why::Declined, words: format!("refused: {how}") }
+    pub fn declined(reason: &str) -> NoAnswer {
+        NoAnswer { why: Why::Declined, words: format!("refused: {reason}") }
     }
 
     /// Prefixes the message with `address`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::exchange::{Exchange, Heard, refuses};
+use super::exchange::{Exchange, Heard, is_rejection};
 use crate::wire::client::{Answer, Request};
 
 /// An [`Exchange`] that sends one request, and collects the lines of its reply.
@@ -38,17 +38,17 @@ impl Question {
 
     /// Creates a question for a paged request: `log`, `get` or `keys`.
     pub fn page(request: Request) -> Question {
-        Question::new(request, ends_page)
+        Question::new(request, is_end_of_page)
     }
 
     /// Like [`Question::page`], but a "not ready" reply also ends the page. For clients that do not wait.
     #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> Question {
-        Question::new(request, |line| ends_page(line) || line.why_not_ready().is_some())
+        Question::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
     }
 }
 
-fn ends_page(line: &Answer) -> bool {
+fn is_end_of_page(line: &Answer) -> bool {
     matches!(line, Answer::End { .. } | Answer::EndOfValues { .. } | Answer::EndOfKeys { .. } | Answer::NoKey { .. })
 }
 
@@ -74,7 +74,7 @@ impl Exchange for Question {
             return Heard::More;
         }
         let is_end = (self.is_end)(&answer);
-        self.unanswered = self.unanswered.saturating_sub(u32::from(is_end || refuses(&answer)));
+        self.unanswered = self.unanswered.saturating_sub(u32::from(is_end || is_rejection(&answer)));
         match is_end {
             true => Heard::Done(Page { items: std::mem::take(&mut self.items), end: answer }),
             false => Heard::Unexpected(answer),

@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the client waits for slow probes once it has found a usable node.
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// The selection timeout when looking for the freshest local copy, which may be on the node that replies last.
-const NEWS_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The connection is considered broken once this many probes show progress at the node but no reply has arrived. With a
 /// fast disk this takes 3 s.
 const PROBES_UNTIL_BROKEN: u32 = 6;
@@ -42,9 +42,9 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
 /// After slow requests both limits grow, up to this value or half the timeout, whichever is larger. The value covers
 /// the 10 s that a node waits for the end of a request line.
-const PROBES_UNTIL_SENT: u32 = 22;
+const PROBES_FOR_SLOW_SEND: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
-const SUSPENDED: Duration = Duration::from_millis(1500);
+const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
 
 /// The action that the caller must perform next.
 pub enum Step<'a, C> {
@@ -71,13 +71,13 @@ pub struct Route<C> {
     link: Option<Link<C>>,
     timeout: Duration,
     /// The time at which the current request started, or the last one succeeded.
-    began: Duration,
+    started_at: Duration,
     /// The time at which the client last received data from the node, or started to search for one.
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
-    ticked_at: Duration,
+    last_tick: Duration,
     /// The highest `unanswered_probes` of any link since the client was last idle. Estimates how long sending takes.
-    slowest: u32,
+    max_unanswered_probes: u32,
 }
 
 /// The connection on which requests are sent.
@@ -87,11 +87,11 @@ struct Link<C> {
     /// The node's status at connection time, or from the latest probe that found it to be the leader.
     status: NodeStatus,
     /// Whether the last request was a linearizable read.
-    reads: bool,
+    is_read: bool,
     /// The node's last log index when a probe last found progress.
-    last: Index,
+    last_index: Index,
     /// The number of probes that have found progress since the last reply.
-    progress: u32,
+    unanswered_probes: u32,
     /// Whether part of a reply has arrived.
     is_receiving: bool,
 }
@@ -101,30 +101,41 @@ impl<C> Link<C> {
     fn is_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
         // A delay is expected while a single sync is still running, or while earlier entries are uncommitted.
         let same_sync = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
-        let same_entries = status.leads() && status.applied < self.last;
+        let same_entries = status.leads() && status.applied < self.last_index;
         if !same_sync && !same_entries {
-            (self.last, self.progress) = (status.last.index, self.progress + 1);
+            (self.last_index, self.unanswered_probes) = (status.last.index, self.unanswered_probes + 1);
         }
-        let least = if self.reads { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
-        self.progress >= least.max(limit)
+        let min_probes = if self.is_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
+        self.unanswered_probes >= min_probes.max(limit)
     }
 }
 
 impl<C> Route<C> {
     pub fn new(cluster: &Cluster, whom: Whom, timeout: Duration, now: Duration) -> Route<C> {
         let endpoints = Endpoints::new(cluster);
-        let (began, quiet_since, ticked_at) = (now, now, now);
-        Route { whom, retries: true, endpoints, link: None, timeout, began, quiet_since, ticked_at, slowest: 0 }
+        let (started_at, quiet_since, last_tick) = (now, now, now);
+        Route {
+            whom,
+            retries: true,
+            endpoints,
+            link: None,
+            timeout,
+            started_at,
+            quiet_since,
+            last_tick,
+            max_unanswered_probes: 0,
+        }
     }
 
     /// Detects whether the client was suspended. Call it after each clock reading. Suspended time does not count
     /// towards the timeout, and earlier probe results are discarded as stale.
     #[doc(hidden)]
     pub fn tick(&mut self, now: Duration) {
-        let gap = now.saturating_sub(std::mem::replace(&mut self.ticked_at, now));
-        if gap >= SUSPENDED {
+        let gap = now.saturating_sub(std::mem::replace(&mut self.last_tick, now));
+        if gap >= SUSPEND_THRESHOLD {
             // Leave enough time for another attempt.
-            self.began = (self.began + gap).max((now + SUSPENDED).saturating_sub(self.timeout)).min(now);
+            self.started_at =
+                (self.started_at + gap).max((now + SUSPEND_THRESHOLD).saturating_sub(self.timeout)).min(now);
             self.quiet_since = now;
             self.endpoints.forget_probes();
         }
@@ -132,57 +143,65 @@ impl<C> Route<C> {
 
     /// Closes the connection, and routes future local reads to the node that has applied the most entries.
     #[doc(hidden)]
-    pub fn look_for_news(&mut self) {
-        (self.link, self.endpoints.wants_news) = (None, true);
+    pub fn prefer_freshest(&mut self) {
+        (self.link, self.endpoints.prefers_freshest) = (None, true);
     }
 
     /// Restarts the timeout. Call it when a new request starts, or one has succeeded.
     pub fn begin(&mut self, now: Duration) {
-        (self.began, self.quiet_since) = (now, now);
+        (self.started_at, self.quiet_since) = (now, now);
         self.endpoints.forget_probes();
         self.endpoints.forget_problems();
     }
 
     /// Returns the time since [`Route::begin`].
     pub fn waited(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.began)
+        now.saturating_sub(self.started_at)
     }
 
     /// Returns the next action for the caller to perform.
     pub fn next(&mut self, now: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
-        let deadline = self.began + self.timeout;
-        let selection = if self.endpoints.wants_news { NEWS_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
-        let selection_ends = self.quiet_since + selection.min(self.timeout / 2);
+        let deadline = self.started_at + self.timeout;
+        let selection = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
+        let selection_deadline = self.quiet_since + selection.min(self.timeout / 2);
         if now >= deadline {
             return Step::GiveUp;
         }
         if self.link.is_none() {
             if let Some((endpoint, Probed { connection, status, .. })) =
-                self.endpoints.take(self.whom, now >= selection_ends)
+                self.endpoints.select(self.whom, now >= selection_deadline)
             {
-                let (last, reads, is_receiving) = (status.last.index, false, false);
-                self.link = Some(Link { connection, endpoint, last, status, reads, progress: 0, is_receiving });
+                let (last_index, is_read, is_receiving) = (status.last.index, false, false);
+                self.link = Some(Link {
+                    connection,
+                    endpoint,
+                    last_index,
+                    status,
+                    is_read,
+                    unanswered_probes: 0,
+                    is_receiving,
+                });
                 self.quiet_since = now;
                 exchange.reconnected();
-            } else if !self.retries && self.endpoints.are_settled(self.waited(now) >= self.timeout / 10) {
+            } else if !self.retries && self.endpoints.is_search_exhausted(self.waited(now) >= self.timeout / 10) {
                 return Step::GiveUp;
             }
         }
-        let wake = match self.next_probe() {
-            Some((due, at)) if due <= now => {
+        let wake_at = match self.next_probe() {
+            Some((due, index)) if due <= now => {
                 let asks_disk = self.waited(now) >= CHECK_INTERVAL;
-                return Step::Probe(self.endpoints.probe(at, now, asks_disk));
+                return Step::Probe(self.endpoints.probe(index, now, asks_disk));
             }
             next => next.map_or(deadline, |(due, _)| due.min(deadline)).min(now + CHECK_INTERVAL),
         };
         match &mut self.link {
             Some(link) => {
                 let requests = exchange.unsent();
-                link.reads = requests.last().map_or(link.reads, Request::is_read);
-                Step::Exchange { connection: &mut link.connection, requests, limit: wake - now }
+                link.is_read = requests.last().map_or(link.is_read, Request::is_read);
+                Step::Exchange { connection: &mut link.connection, requests, limit: wake_at - now }
             }
-            None if now < selection_ends => Step::Wait(wake.min(selection_ends) - now),
-            None => Step::Wait(wake - now),
+            None if now < selection_deadline => Step::Wait(wake_at.min(selection_deadline) - now),
+            None => Step::Wait(wake_at - now),
         }
     }
 
@@ -193,28 +212,29 @@ impl<C> Route<C> {
             None => (SEARCH_INTERVAL, Duration::ZERO),
         };
         let all = self.endpoints.all.iter().enumerate();
-        all.map(|(at, endpoint)| (endpoint.due(interval).max(earliest), at)).min()
+        all.map(|(index, endpoint)| (endpoint.next_probe_at(interval).max(earliest), index)).min()
     }
 
     /// Handles the result of a probe, and disconnects if it shows that the connected node will not reply.
     pub fn probed(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         // Stay connected to a node that has just sent data.
         let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
-        let Some(at) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
+        let Some(index) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
         // Keep the probe results: one of them may hold the connection to the next node.
-        if let Some((why, link)) = self.reason_to_leave(at).and_then(|why| Some((why, self.link.take()?))) {
-            self.endpoints.all[link.endpoint].problem = Some(why);
-            (self.quiet_since, self.slowest) = (now, self.slowest.max(link.progress));
+        if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
+            self.endpoints.all[link.endpoint].problem = Some(reason);
+            (self.quiet_since, self.max_unanswered_probes) =
+                (now, self.max_unanswered_probes.max(link.unanswered_probes));
         }
     }
 
     /// Returns the reason to disconnect, if the latest probe of the endpoint at `index` gives one.
-    fn reason_to_leave(&mut self, at: usize) -> Option<NoAnswer> {
+    fn reason_to_leave(&mut self, index: usize) -> Option<NoAnswer> {
         let waits_for_leader = self.waits_for_leader();
-        let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[at]);
+        let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[index]);
         let Some(probed) = endpoint.probed() else {
             // A frozen leader may resume, and no other node can help until there is an election.
-            return endpoint.problem.clone().filter(|_| at == link.endpoint && !waits_for_leader);
+            return endpoint.problem.clone().filter(|_| index == link.endpoint && !waits_for_leader);
         };
         let NodeStatus { leader, term, .. } = probed.status;
         if let Some(leader) = leader.filter(|leader| *leader != link.status.node)
@@ -224,14 +244,14 @@ impl<C> Route<C> {
             self.endpoints.all[link.endpoint].deposed_in = Some(link.status.term);
             return Some(format!("did not answer, and {leader} is now the leader of term {term}").into());
         }
-        if at == link.endpoint {
+        if index == link.endpoint {
             if probed.status.leads() {
                 // The node may have been re-elected since the connection was opened.
                 link.status = probed.status.clone();
             }
-            let most = PROBES_UNTIL_SENT.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
+            let max_probes = PROBES_FOR_SLOW_SEND.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
-                .is_broken(probed, (2 * self.slowest).min(most))
+                .is_broken(probed, (2 * self.max_unanswered_probes).min(max_probes))
                 .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
         }
         let can_serve = match self.whom {
@@ -250,9 +270,9 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
-            self.slowest = self.slowest.max(std::mem::take(&mut link.progress));
+            self.max_unanswered_probes = self.max_unanswered_probes.max(std::mem::take(&mut link.unanswered_probes));
             if std::mem::replace(&mut link.is_receiving, true) {
-                self.began += now.saturating_sub(self.quiet_since);
+                self.started_at += now.saturating_sub(self.quiet_since);
             }
         }
         self.quiet_since = now;
@@ -267,20 +287,20 @@ impl<C> Route<C> {
         exchange: &mut E,
     ) -> Result<Option<E::Outcome>, String> {
         self.receiving(now);
-        if let (Some(link), Some(why)) = (&self.link, answer.why_not_ready()) {
-            self.endpoints.all[link.endpoint].not_ready = Some((now, why.to_owned()));
+        if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
+            self.endpoints.all[link.endpoint].not_ready = Some((now, reason.to_owned()));
         }
-        let why = match exchange.heard(answer) {
+        let reason = match exchange.heard(answer) {
             Heard::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);
-                self.slowest = if exchange.may_be_committed() { self.slowest } else { 0 };
+                self.max_unanswered_probes = if exchange.may_be_committed() { self.max_unanswered_probes } else { 0 };
                 return Ok(Some(outcome));
             }
             Heard::More => return Ok(None),
-            Heard::Retry(why) => why.into(),
+            Heard::Retry(reason) => reason.into(),
             Heard::Unexpected(answer) => self.reason_to_retry(&answer)?,
         };
-        self.disconnect(now, why);
+        self.disconnect(now, reason);
         Ok(None)
     }
 
@@ -309,9 +329,9 @@ impl<C> Route<C> {
     }
 
     /// Closes the connection. The next step searches for a node again.
-    pub fn disconnect(&mut self, now: Duration, why: NoAnswer) {
+    pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
         if let Some(link) = self.link.take() {
-            self.endpoints.all[link.endpoint].problem = Some(why);
+            self.endpoints.all[link.endpoint].problem = Some(reason);
             self.endpoints.forget_probes();
             self.quiet_since = now;
         }
@@ -343,15 +363,20 @@ impl<C> Route<C> {
 
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
-        let linked = self.link.as_ref().map(|link| link.endpoint);
-        let matters = |at: &usize| match self.whom {
+        let connected = self.link.as_ref().map(|link| link.endpoint);
+        let is_relevant = |index: &usize| match self.whom {
             Whom::Leader => self.endpoints.majority_is_up(),
-            Whom::OneAsLeader(_) => self.endpoints.majority_is_up() && linked.is_some(),
-            Whom::Anybody | Whom::One(_) => linked == Some(*at),
+            Whom::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
+            Whom::Anybody | Whom::One(_) => connected == Some(*index),
         };
-        let slow = self.endpoints.all.iter().enumerate().filter(|(at, endpoint)| matters(at) && self.is_slow(endpoint));
+        let slow = self
+            .endpoints
+            .all
+            .iter()
+            .enumerate()
+            .filter(|(index, endpoint)| is_relevant(index) && self.is_slow(endpoint));
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
-        slow.max_by_key(|(at, endpoint)| (linked == Some(*at), endpoint.longest_sync))?.1.node
+        slow.max_by_key(|(index, endpoint)| (connected == Some(*index), endpoint.longest_sync))?.1.node
     }
 
     /// Returns whether the endpoint's disk is slow. A short timeout lowers the threshold below [`SLOW_SYNC`].

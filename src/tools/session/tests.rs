@@ -43,27 +43,33 @@ struct Client {
     nodes: Vec<Node>,
     now: Duration,
     /// The probes of frozen nodes, with their start times.
-    stuck: Vec<(Duration, Probe)>,
+    hung_probes: Vec<(Duration, Probe)>,
 }
 
 impl Client {
     fn new(list: &str, whom: Whom, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
         let route = Route::new(&Cluster::parse(list).unwrap(), whom, Duration::from_secs(30), Duration::ZERO);
-        Client { route, question: Question::page(request), nodes: nodes.into(), now: Duration::ZERO, stuck: Vec::new() }
+        Client {
+            route,
+            question: Question::page(request),
+            nodes: nodes.into(),
+            now: Duration::ZERO,
+            hung_probes: Vec::new(),
+        }
     }
 
-    fn writing(nodes: [Node; 3]) -> Client {
+    fn for_write(nodes: [Node; 3]) -> Client {
         Client::new("a:1,a:2,a:3", Whom::Leader, Request::Append { session: None, text: "x".into() }, nodes)
     }
 
     /// Runs until the client sends the request or gives up. Returns the target address and the elapsed milliseconds.
-    fn sends(&mut self) -> (Option<String>, u128) {
-        let began = self.now;
+    fn run_until_sent(&mut self) -> (Option<String>, u128) {
+        let started_at = self.now;
         loop {
             let timed_out: Vec<_> =
-                self.stuck.extract_if(.., |(since, probe)| *since + probe.limit() <= self.now).collect();
+                self.hung_probes.extract_if(.., |(since, probe)| *since + probe.limit() <= self.now).collect();
             timed_out.iter().for_each(|(_, probe)| self.route.probed(self.now, probe, Err(Why::Silent.into())));
-            let waited = (self.now - began).as_millis();
+            let waited = (self.now - started_at).as_millis();
             match self.route.next(self.now, &mut self.question) {
                 Step::Probe(probe) => self.probe(probe),
                 Step::Exchange { connection, requests, .. } if !requests.is_empty() => {
@@ -81,18 +87,18 @@ impl Client {
                 let syncing = probe.asks_disk.then_some(syncing);
                 Ok(Probed { connection: probe.address.clone(), status: *status, syncing })
             }
-            Node::Frozen => return self.stuck.push((self.now, probe)),
+            Node::Frozen => return self.hung_probes.push((self.now, probe)),
             Node::Down => Err(Why::Refused.into()),
         };
         self.route.probed(self.now, &probe, result);
     }
 
-    fn hears(&mut self, line: &str) -> Result<(), String> {
+    fn receive(&mut self, line: &str) -> Result<(), String> {
         self.route.received(self.now, Answer::decode(line).unwrap(), &mut self.question).map(drop)
     }
 }
 
-fn to(address: &str, after: u128) -> (Option<String>, u128) {
+fn sent_to(address: &str, after: u128) -> (Option<String>, u128) {
     (Some(address.to_string()), after)
 }
 
@@ -102,45 +108,48 @@ fn log(local: bool) -> Request {
 
 #[test]
 fn neither_a_frozen_node_nor_a_deposed_leader_delays_the_request() {
-    assert_eq!(Client::writing([Node::Frozen, node(2, 3, 2), node(3, 3, 2)]).sends(), to("a:3", 0));
-    assert_eq!(Client::writing([node(1, 1, 1), node(2, 3, 2), node(3, 3, 2)]).sends(), to("a:3", 0));
-    assert_eq!(Client::writing([Node::Frozen, Node::Frozen, node(3, 3, 2)]).sends(), to("a:3", 300));
+    assert_eq!(Client::for_write([Node::Frozen, node(2, 3, 2), node(3, 3, 2)]).run_until_sent(), sent_to("a:3", 0));
+    assert_eq!(Client::for_write([node(1, 1, 1), node(2, 3, 2), node(3, 3, 2)]).run_until_sent(), sent_to("a:3", 0));
+    assert_eq!(Client::for_write([Node::Frozen, Node::Frozen, node(3, 3, 2)]).run_until_sent(), sent_to("a:3", 300));
 }
 
 #[test]
 fn a_slow_or_frozen_leader_gets_the_request_once() {
-    for later in [slow(node(1, 1, 1)), Node::Frozen] {
-        let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-        assert_eq!(client.sends(), to("a:1", 0));
-        client.nodes[0] = later;
-        assert_eq!(client.sends(), (None, 30_000));
+    for later_state in [slow(node(1, 1, 1)), Node::Frozen] {
+        let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+        assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
+        client.nodes[0] = later_state;
+        assert_eq!(client.run_until_sent(), (None, 30_000));
     }
 }
 
 #[test]
 fn the_leader_of_a_newer_term_gets_the_request_at_the_first_probe() {
-    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-    client.sends();
+    let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.run_until_sent();
     client.nodes = vec![Node::Frozen, node(2, 2, 2), node(3, 2, 2)];
-    assert_eq!(client.sends(), to("a:2", 500));
+    assert_eq!(client.run_until_sent(), sent_to("a:2", 500));
 }
 
 #[test]
 fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
     let nodes = [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)];
     for (mut client, after) in
-        [(Client::writing(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 7000)]
+        [(Client::for_write(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 7000)]
     {
-        client.sends();
-        assert_eq!(client.sends(), to("a:1", after));
+        client.run_until_sent();
+        assert_eq!(client.run_until_sent(), sent_to("a:1", after));
     }
 }
 
 #[test]
 fn a_request_that_is_slow_to_send_gets_twice_the_time_at_each_attempt() {
-    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-    client.sends();
-    assert_eq!([client.sends(), client.sends(), client.sends()], [3000, 6000, 12_000].map(|after| to("a:1", after)));
+    let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.run_until_sent();
+    assert_eq!(
+        [client.run_until_sent(), client.run_until_sent(), client.run_until_sent()],
+        [3000, 6000, 12_000].map(|after| sent_to("a:1", after))
+    );
 }
 
 #[test]
@@ -160,90 +169,94 @@ fn a_probe_gets_twice_the_time_of_the_last_one() {
 #[test]
 fn a_slow_probe_does_not_delay_the_next_one() {
     let mut client = Client::new("a:1", Whom::Leader, log(false), [Node::Frozen]);
-    assert_eq!(client.sends(), (None, 30_000));
+    assert_eq!(client.run_until_sent(), (None, 30_000));
     client.route.begin(client.now);
     let Step::Probe(lost) = client.route.next(client.now + PROBE_TIMEOUT, &mut client.question) else { panic!() };
     assert!(lost.limit() > 2 * PROBE_TIMEOUT);
     client.nodes[0] = node(1, 1, 1);
-    assert_eq!(client.sends(), to("a:1", 6000));
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 6000));
 }
 
 #[test]
 fn the_syncs_for_other_clients_do_not_hide_a_broken_connection() {
-    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-    client.sends();
+    let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.run_until_sent();
     let Node::Up { syncing, .. } = &mut client.nodes[0] else { unreachable!() };
     *syncing = Duration::from_millis(300);
-    assert_eq!(client.sends(), to("a:1", 3000));
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 3000));
 }
 
 #[test]
 fn a_leader_that_was_elected_again_keeps_its_connection() {
-    let mut client = Client::writing([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-    client.sends();
+    let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.run_until_sent();
     client.nodes = vec![slow(node(1, 1, 3)), node(2, 1, 3), node(3, 1, 3)];
-    assert_eq!(client.sends(), (None, 30_000));
+    assert_eq!(client.run_until_sent(), (None, 30_000));
 }
 
 #[test]
 fn a_redirect_is_followed_at_once() {
     let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
-    client.sends();
-    assert_eq!(client.hears("redirect node_1 a:1"), Ok(()));
-    assert_eq!(client.sends(), to("a:1", 0));
+    client.run_until_sent();
+    assert_eq!(client.receive("redirect node_1 a:1"), Ok(()));
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
 }
 
 #[test]
 fn a_slow_follower_is_left_for_another_one() {
     let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
-    assert_eq!(client.sends(), to("a:2", 0));
-    assert_eq!(client.sends(), to("a:3", 500));
+    assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
+    assert_eq!(client.run_until_sent(), sent_to("a:3", 500));
 }
 
 #[test]
 fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
     let mut short = Client::new("a:2", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1)]);
-    assert_eq!(short.sends(), to("a:2", 0));
-    assert_eq!(short.hears("redirect node_1 b:1"), Ok(()));
-    assert_eq!(short.sends(), to("b:1", 0));
+    assert_eq!(short.run_until_sent(), sent_to("a:2", 0));
+    assert_eq!(short.receive("redirect node_1 b:1"), Ok(()));
+    assert_eq!(short.run_until_sent(), sent_to("b:1", 0));
 
     let mut short = Client::new("a:2", Whom::Leader, log(false), [Node::Down, node(2, 1, 1)]);
-    short.sends();
-    assert_eq!(short.hears("redirect node_1 b:1"), Ok(()));
-    assert_eq!(short.sends(), (None, 30_000), "each request would be a line in the follower's log");
+    short.run_until_sent();
+    assert_eq!(short.receive("redirect node_1 b:1"), Ok(()));
+    assert_eq!(short.run_until_sent(), (None, 30_000), "each request would be a line in the follower's log");
 
-    assert_eq!(Client::writing([Node::Down, node(2, 1, 1), node(3, 1, 1)]).sends(), (None, 30_000));
+    assert_eq!(Client::for_write([Node::Down, node(2, 1, 1), node(3, 1, 1)]).run_until_sent(), (None, 30_000));
 
     let mut reaches_leader = node(2, 1, 1);
     let Node::Up { status, .. } = &mut reaches_leader else { unreachable!() };
     status.peers = vec![(NodeId(1), true)];
-    assert_eq!(Client::writing([Node::Down, reaches_leader, node(3, 1, 1)]).sends(), to("a:2", 0), "a:1 is wrong");
+    assert_eq!(
+        Client::for_write([Node::Down, reaches_leader, node(3, 1, 1)]).run_until_sent(),
+        sent_to("a:2", 0),
+        "a:1 is wrong"
+    );
 }
 
 #[test]
 fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let nodes = [node(3, 1, 1), node(1, 1, 1), Node::Down];
     let mut client = Client::new("a:1,a:2,a:3", Whom::OneAsLeader(NodeId(3)), log(false), nodes.clone());
-    assert_eq!(client.sends(), to("a:1", 0));
-    assert!(client.hears("redirect node_1 a:2").is_err());
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
+    assert!(client.receive("redirect node_1 a:2").is_err());
 
     let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), log(true), nodes);
     client.route.retries = false;
-    assert_eq!(client.sends(), (None, 0));
+    assert_eq!(client.run_until_sent(), (None, 0));
     assert_eq!(client.route.endpoints().of(NodeId(2))[0].address, "a:3");
 }
 
 #[test]
 fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
-    for (two, three, expected) in [
-        (slow(node(2, 3, 1)), node(3, 3, 1), to("a:3", 500)),
-        (Node::Frozen, node(3, 3, 1), to("a:3", 500)),
+    for (second, third, expected) in [
+        (slow(node(2, 3, 1)), node(3, 3, 1), sent_to("a:3", 500)),
+        (Node::Frozen, node(3, 3, 1), sent_to("a:3", 500)),
         (slow(node(2, 3, 1)), slow(node(3, 3, 1)), (None, 30_000)),
     ] {
-        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), three]);
-        assert_eq!(client.sends(), to("a:2", 0));
-        client.nodes[1] = two;
-        assert_eq!(client.sends(), expected);
+        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), third]);
+        assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
+        client.nodes[1] = second;
+        assert_eq!(client.run_until_sent(), expected);
     }
 }
 
@@ -251,8 +264,8 @@ fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
 fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
     let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
     for address in ["a:1", "a:3", "a:1", "a:3"] {
-        assert_eq!(client.sends().0.as_deref(), Some(address));
-        assert_eq!(client.hears("error no-leader not ready: so it is"), Ok(()));
+        assert_eq!(client.run_until_sent().0.as_deref(), Some(address));
+        assert_eq!(client.receive("error no-leader not ready: so it is"), Ok(()));
     }
 }
 
@@ -260,17 +273,17 @@ fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
     for whom in [Whom::One(NodeId(1)), Whom::OneAsLeader(NodeId(1))] {
         let mut client = Client::new("a:1,a:2,a:3", whom, log(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
-        assert_eq!((client.sends().0, client.route.slow_disk()), (None, None));
+        assert_eq!((client.run_until_sent().0, client.route.slow_disk()), (None, None));
     }
 }
 
 #[test]
 fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
     for (others, blamed) in [([slow(node(2, 1, 1)), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)] {
-        let [two, three] = others;
-        let mut client = Client::writing([slow(node(1, 1, 1)), two, three]);
-        client.sends();
-        client.sends();
+        let [second, third] = others;
+        let mut client = Client::for_write([slow(node(1, 1, 1)), second, third]);
+        client.run_until_sent();
+        client.run_until_sent();
         assert_eq!(client.route.slow_disk(), blamed);
     }
 }

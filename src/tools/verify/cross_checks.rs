@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::property::{KnownLine, Property, Violation};
-use super::terms::{Terms, against};
+use super::property::{Property, SharedEvent, Violation};
+use super::terms::{Terms, contradiction};
 use crate::types::{DiskId, EntryId, NodeId, Term};
 
 /// Identifies the disk of a process. Votes and entries are persistent, so they are tracked per disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Disk {
+pub enum DiskKey {
     Named(DiskId),
     /// A number assigned by the audit, for a process whose lines contain no disk ID.
     Unnamed(u64),
@@ -24,161 +24,171 @@ pub enum Disk {
 struct Vote {
     candidate: NodeId,
     /// The candidate's disk according to the voter's PEER line, if known.
-    met: Option<DiskId>,
+    candidate_disk: Option<DiskId>,
     /// The voter's last entry, if known.
-    end: Option<EntryId>,
-    line: KnownLine,
+    log_end: Option<EntryId>,
+    line: SharedEvent,
 }
 
 /// A process's transition to a later term.
 #[derive(Debug)]
-pub struct Passage {
+pub struct TermChange {
     /// Whether no line of the old term is missing.
-    pub is_whole: bool,
-    pub to: Term,
+    pub is_term_complete: bool,
+    pub new_term: Term,
     /// The last entry at the end of the old term.
-    pub end: Option<EntryId>,
+    pub log_end: Option<EntryId>,
     /// The last line of the old term.
-    pub line: KnownLine,
+    pub line: SharedEvent,
 }
 
 /// The peer's disk that a claim refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Meant {
+pub enum PeerDisk {
     /// The disk ID from the connection's PEER line.
     Named(DiskId),
     /// Older releases logged no disk ID. The disk can be inferred only if the peer never had a second one.
-    Only,
+    Unspecified,
 }
 
 /// A node's claim that a peer has voted for it or stored an entry.
 #[derive(Debug)]
-struct Counted {
-    of: NodeId,
-    disk: Meant,
-    line: KnownLine,
+struct Claim {
+    peer: NodeId,
+    disk: PeerDisk,
+    line: SharedEvent,
 }
 
 /// Maps each node to its only disk, or to `None` if it has had several.
-pub type OnlyDisks = BTreeMap<NodeId, Option<Disk>>;
+pub type SoleDisks = BTreeMap<NodeId, Option<DiskKey>>;
 
-impl Counted {
-    fn disk(&self, only: &OnlyDisks) -> Option<Disk> {
+impl Claim {
+    fn disk(&self, sole_disks: &SoleDisks) -> Option<DiskKey> {
         match self.disk {
-            Meant::Named(disk) => Some(Disk::Named(disk)),
-            Meant::Only => only.get(&self.of).copied().flatten(),
+            PeerDisk::Named(disk) => Some(DiskKey::Named(disk)),
+            PeerDisk::Unspecified => sole_disks.get(&self.peer).copied().flatten(),
         }
     }
 }
 
 #[derive(Debug, Default)]
 pub struct CrossChecks {
-    votes: BTreeMap<(Disk, Term), Vote>,
-    candidates: BTreeMap<(NodeId, Term), (Disk, Vote)>,
-    passages: BTreeMap<(Disk, Term), Passage>,
-    counted: Vec<Counted>,
+    votes: BTreeMap<(DiskKey, Term), Vote>,
+    candidates: BTreeMap<(NodeId, Term), (DiskKey, Vote)>,
+    term_changes: BTreeMap<(DiskKey, Term), TermChange>,
+    vote_claims: Vec<Claim>,
     /// The last entry that each term's leader counts as replicated on each peer and disk.
-    copies: BTreeMap<(Term, NodeId, Meant), (EntryId, Counted)>,
+    replica_claims: BTreeMap<(Term, NodeId, PeerDisk), (EntryId, Claim)>,
 }
 
 impl CrossChecks {
     /// Records a vote, and checks that it is the voter's only one in this term and that the candidate is up-to-date.
-    pub fn votes(
+    pub fn record_vote(
         &mut self,
-        line: &KnownLine,
-        disk: Disk,
+        line: &SharedEvent,
+        disk: DiskKey,
         candidate: NodeId,
-        met: Option<DiskId>,
-        end: Option<EntryId>,
+        candidate_disk: Option<DiskId>,
+        log_end: Option<EntryId>,
     ) -> Option<Violation> {
         if candidate == line.node {
-            let stands = Vote { candidate, met, end, line: line.clone() };
+            let candidacy = Vote { candidate, candidate_disk, log_end, line: line.clone() };
             // Candidacies from two disks are ambiguous: no line shows which one a voter meant.
-            let known = self.candidates.entry((candidate, line.term)).or_insert((disk, stands));
-            known.1.end = known.1.end.filter(|_| known.0 == disk);
+            let known = self.candidates.entry((candidate, line.term)).or_insert((disk, candidacy));
+            known.1.log_end = known.1.log_end.filter(|_| known.0 == disk);
         }
-        let known =
-            self.votes.entry((disk, line.term)).or_insert_with(|| Vote { candidate, met, end, line: line.clone() });
+        let known = self.votes.entry((disk, line.term)).or_insert_with(|| Vote {
+            candidate,
+            candidate_disk,
+            log_end,
+            line: line.clone(),
+        });
         if known.candidate != candidate {
             let why = format!("{} votes for {} and for {candidate} in t{}", line.node, known.candidate, line.term);
-            return Some(against(&known.line, Property::OneVote, line, why));
+            return Some(contradiction(&known.line, Property::OneVote, line, why));
         }
         let known = &self.votes[&(disk, line.term)];
-        self.older_candidate(known, line.term).filter(|_| Arc::ptr_eq(&known.line, line))
+        self.check_up_to_date(known, line.term).filter(|_| Arc::ptr_eq(&known.line, line))
     }
 
     /// Checks that the candidate's log is at least as up-to-date as the voter's (§5.4.1).
-    fn older_candidate(&self, vote: &Vote, term: Term) -> Option<Violation> {
+    fn check_up_to_date(&self, vote: &Vote, term: Term) -> Option<Violation> {
         let (disk, candidate) = self.candidates.get(&(vote.candidate, term))?;
         // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
         // an empty disk. Only check the vote if the voter was connected to this disk.
-        if matches!(disk, Disk::Named(disk) if vote.met != Some(*disk)) {
+        if matches!(disk, DiskKey::Named(disk) if vote.candidate_disk != Some(*disk)) {
             return None;
         }
-        let (its, mine) = (candidate.end?, vote.end?);
+        let (candidate_end, voter_end) = (candidate.log_end?, vote.log_end?);
         let why = format!(
-            "the log of {} ends at {its}, but the log of its voter {} ends at {mine}",
+            "the log of {} ends at {candidate_end}, but the log of its voter {} ends at {voter_end}",
             vote.candidate, vote.line.node
         );
-        let is_older = (its.term, its.index) < (mine.term, mine.index);
-        is_older.then(|| against(&candidate.line, Property::UpToDateVote, &vote.line, why))
+        let is_older = (candidate_end.term, candidate_end.index) < (voter_end.term, voter_end.index);
+        is_older.then(|| contradiction(&candidate.line, Property::UpToDateVote, &vote.line, why))
     }
 
-    pub fn counts_vote(&mut self, line: &KnownLine, of: NodeId, disk: Meant) {
-        self.counted.push(Counted { of, disk, line: line.clone() });
+    pub fn record_vote_claim(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk) {
+        self.vote_claims.push(Claim { peer, disk, line: line.clone() });
     }
 
-    pub fn counts_copy(&mut self, line: &KnownLine, of: NodeId, disk: Meant, last: EntryId) {
-        self.copies.insert((line.term, of, disk), (last, Counted { of, disk, line: line.clone() }));
+    pub fn record_replica_claim(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk, last: EntryId) {
+        self.replica_claims.insert((line.term, peer, disk), (last, Claim { peer, disk, line: line.clone() }));
     }
 
-    pub fn passes(&mut self, disk: Disk, passage: Passage) {
-        self.passages.insert((disk, passage.line.term), passage);
+    pub fn record_term_change(&mut self, disk: DiskKey, term_change: TermChange) {
+        self.term_changes.insert((disk, term_change.line.term), term_change);
     }
 
     /// Returns the term change in which `disk` left or skipped `term`.
-    fn passage(&self, disk: Disk, term: Term) -> Option<&Passage> {
-        let (_, passage) = self.passages.range((disk, 0)..=(disk, term)).next_back()?;
-        (passage.to > term).then_some(passage)
+    fn term_change(&self, disk: DiskKey, term: Term) -> Option<&TermChange> {
+        let (_, term_change) = self.term_changes.range((disk, 0)..=(disk, term)).next_back()?;
+        (term_change.new_term > term).then_some(term_change)
     }
 
     /// Returns the violations that can only be detected once all lines have been observed.
-    pub fn finish(&self, terms: &Terms, only: &OnlyDisks) -> Vec<Violation> {
-        let late = self.votes.iter().filter_map(|((_, term), vote)| self.older_candidate(vote, *term));
-        let votes = self.counted.iter().filter_map(|counted| self.false_vote(counted.disk(only)?, counted));
-        let copies = self
-            .copies
+    pub fn finish(&self, terms: &Terms, sole_disks: &SoleDisks) -> Vec<Violation> {
+        let stale_candidates = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
+        let vote_violations =
+            self.vote_claims.iter().filter_map(|claim| self.check_vote_claim(claim.disk(sole_disks)?, claim));
+        let replica_violations = self
+            .replica_claims
             .values()
-            .filter_map(|(last, counted)| self.false_copy(terms, counted.disk(only)?, counted, *last));
-        late.chain(votes).chain(copies).collect()
+            .filter_map(|(last, claim)| self.check_replica_claim(terms, claim.disk(sole_disks)?, claim, *last));
+        stale_candidates.chain(vote_violations).chain(replica_violations).collect()
     }
 
-    fn false_vote(&self, disk: Disk, Counted { of: from, line, .. }: &Counted) -> Option<Violation> {
+    fn check_vote_claim(&self, disk: DiskKey, Claim { peer: voter, line, .. }: &Claim) -> Option<Violation> {
         let term = line.term;
         if let Some(vote) = self.votes.get(&(disk, term)) {
-            let why = format!("{from} voted for {} in t{term}, and {} counts its vote, too", vote.candidate, line.node);
-            let other = vote.candidate != line.node;
-            return other.then(|| against(&vote.line, Property::OneVote, line, why));
+            let why =
+                format!("{voter} voted for {} in t{term}, and {} counts its vote, too", vote.candidate, line.node);
+            let is_for_other = vote.candidate != line.node;
+            return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, why));
         }
-        let passage = self.passage(disk, term).filter(|passage| passage.is_whole || passage.line.term < term)?;
-        let why = format!("{} counts a vote of {from}, but {from} gave none in t{term}", line.node);
-        Some(against(&passage.line, Property::ElectedByMajority, line, why))
+        let term_change = self
+            .term_change(disk, term)
+            .filter(|term_change| term_change.is_term_complete || term_change.line.term < term)?;
+        let why = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
+        Some(contradiction(&term_change.line, Property::ElectedByMajority, line, why))
     }
 
-    fn false_copy(
+    fn check_replica_claim(
         &self,
         terms: &Terms,
-        disk: Disk,
-        Counted { of: on, line, .. }: &Counted,
+        disk: DiskKey,
+        Claim { peer: follower, line, .. }: &Claim,
         last: EntryId,
     ) -> Option<Violation> {
-        let passage = self.passage(disk, line.term)?;
-        let why = match passage.end {
-            _ if passage.line.term < line.term => format!("which never was in t{}", line.term),
-            Some(end) if terms.holds(end, last) == Some(false) => format!("whose log ends at {end} in t{}", line.term),
+        let term_change = self.term_change(disk, line.term)?;
+        let why = match term_change.log_end {
+            _ if term_change.line.term < line.term => format!("which never was in t{}", line.term),
+            Some(log_end) if terms.log_contains(log_end, last) == Some(false) => {
+                format!("whose log ends at {log_end} in t{}", line.term)
+            }
             _ => return None,
         };
-        let why = format!("{} counts {last} on {on}, {why}", line.node);
-        Some(against(&passage.line, Property::CommitByMajority, line, why))
+        let why = format!("{} counts {last} on {follower}, {why}", line.node);
+        Some(contradiction(&term_change.line, Property::CommitByMajority, line, why))
     }
 }

@@ -4,12 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::event::Event;
-use crate::text::names;
+use crate::text::str_enum;
 
 /// A parsed log line, shared between the audit's tables.
-pub(super) type KnownLine = Arc<Event>;
+pub(super) type SharedEvent = Arc<Event>;
 
-names! {
+str_enum! {
     /// A property that the log output is checked for. Its text uses the lab's wording.
     Property:
     /// A node votes for at most one candidate per term, even across restarts (§5.2).

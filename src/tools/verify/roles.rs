@@ -4,7 +4,7 @@ use crate::event::{Event, Fact, Reason, Source};
 use crate::types::{NodeId, Role};
 
 /// Returns an error message if a node in the event's role cannot log this event.
-pub fn is_foreign(event: &Event) -> Option<String> {
+pub fn check_role(event: &Event) -> Option<String> {
     use Role::{Candidate, Follower, Leader, PreCandidate};
     let roles: &[Role] = match &event.fact {
         Fact::Start { .. } | Fact::HeartbeatReceived { .. } | Fact::Installed { .. } => &[Follower],

@@ -7,74 +7,74 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::property::{KnownLine, Property, Violation};
+use super::property::{Property, SharedEvent, Violation};
 use crate::event::{EntryText, Event, Fact, Span};
 use crate::types::sum::{Content, chain};
 use crate::types::{EntryId, Index, NodeId, Term};
 
 /// The index of a term's first entry and the entry before it, which are the same in every log.
 #[derive(Debug)]
-struct Beginning {
+struct TermStart {
     first: Index,
-    after: EntryId,
-    line: KnownLine,
+    prev: EntryId,
+    line: SharedEvent,
 }
 
 /// The first and last entries of a term that were logged as committed.
 #[derive(Debug)]
-struct CommittedOfTerm {
-    first: (Index, KnownLine),
-    last: (Index, KnownLine),
+struct CommittedRange {
+    first: (Index, SharedEvent),
+    last: (Index, SharedEvent),
 }
 
 /// Per-term tables. Lines may arrive in any order: a contradiction is reported on whichever line arrives second.
 #[derive(Debug, Default)]
 pub struct Terms {
-    leaders: BTreeMap<Term, (NodeId, KnownLine)>,
-    beginnings: BTreeMap<Term, Beginning>,
-    committed: BTreeMap<Term, CommittedOfTerm>,
+    leaders: BTreeMap<Term, (NodeId, SharedEvent)>,
+    starts: BTreeMap<Term, TermStart>,
+    committed: BTreeMap<Term, CommittedRange>,
     /// The highest entry logged as committed by a node in each term. Only terms that exceed all earlier ones are kept.
-    known_in: BTreeMap<Term, (EntryId, KnownLine)>,
+    max_commit_by_term: BTreeMap<Term, (EntryId, SharedEvent)>,
     /// The first line that shows each entry's text.
-    texts: HashMap<EntryId, KnownLine>,
+    texts: HashMap<EntryId, SharedEvent>,
     /// The checksum of the log up to each entry, and the first line that shows it.
-    sums: HashMap<EntryId, (u32, KnownLine)>,
+    checksums: HashMap<EntryId, (u32, SharedEvent)>,
 }
 
 impl Terms {
     /// Records `leader` as the leader of the line's term, and checks that the term has no other leader.
-    pub fn leads(&mut self, line: &KnownLine, leader: NodeId) -> Option<Violation> {
+    pub fn record_leader(&mut self, line: &SharedEvent, leader: NodeId) -> Option<Violation> {
         let (known, earlier) = self.leaders.entry(line.term).or_insert_with(|| (leader, line.clone()));
         let why = format!("{known} leads t{}, and so does {leader}", line.term);
-        (*known != leader).then(|| against(earlier, Property::ElectionSafety, line, why))
+        (*known != leader).then(|| contradiction(earlier, Property::ElectionSafety, line, why))
     }
 
     /// Returns the first line that shows `node` as the leader of `term`, if any.
-    pub fn leader(&self, term: Term, node: NodeId) -> Option<&KnownLine> {
+    pub fn leader(&self, term: Term, node: NodeId) -> Option<&SharedEvent> {
         self.leaders.get(&term).filter(|(leader, _)| *leader == node).map(|(_, line)| line)
     }
 
     /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that all logs agree.
-    pub fn begins(&mut self, line: &KnownLine, first: EntryId, after: EntryId) -> Option<Violation> {
-        let new = || Beginning { first: first.index, after, line: line.clone() };
-        let known = self.beginnings.entry(first.term).or_insert_with(new);
-        if (known.first, known.after) != (first.index, after) {
+    pub fn record_start(&mut self, line: &SharedEvent, first: EntryId, prev: EntryId) -> Option<Violation> {
+        let new = || TermStart { first: first.index, prev, line: line.clone() };
+        let known = self.starts.entry(first.term).or_insert_with(new);
+        if (known.first, known.prev) != (first.index, prev) {
             let earlier = EntryId::new(known.first, first.term);
             let why = format!(
-                "{first} comes after {after}, but the first entry of t{}, {earlier}, after {}",
-                first.term, known.after
+                "{first} comes after {prev}, but the first entry of t{}, {earlier}, after {}",
+                first.term, known.prev
             );
-            return Some(against(&known.line, Property::LogMatching, line, why));
+            return Some(contradiction(&known.line, Property::LogMatching, line, why));
         }
-        self.lacks_committed(first.term).filter(|_| Arc::ptr_eq(&self.beginnings[&first.term].line, line))
+        self.check_leader_completeness(first.term).filter(|_| Arc::ptr_eq(&self.starts[&first.term].line, line))
     }
 
     /// Returns the ID of the entry at `index` in the log ending with `end`, if known.
     pub fn id_at(&self, end: EntryId, index: Index) -> Option<EntryId> {
         let mut id = end;
         while index < id.index {
-            match self.beginnings.get(&id.term) {
-                Some(term) if index < term.first => id = term.after,
+            match self.starts.get(&id.term) {
+                Some(term) if index < term.first => id = term.prev,
                 Some(_) => id.index = index,
                 None => return None,
             }
@@ -83,30 +83,34 @@ impl Terms {
     }
 
     /// Returns whether the log ending with `end` contains `id`, or `None` if unknown.
-    pub fn holds(&self, end: EntryId, id: EntryId) -> Option<bool> {
-        if end.index < id.index { Some(false) } else { self.id_at(end, id.index).map(|held| held == id) }
+    pub fn log_contains(&self, end: EntryId, id: EntryId) -> Option<bool> {
+        if end.index < id.index { Some(false) } else { self.id_at(end, id.index).map(|found| found == id) }
     }
 
     /// Records that entry `id` is committed, and checks it against the committed entries of other terms.
-    pub fn commits(&mut self, line: &KnownLine, id: EntryId) -> Option<Violation> {
-        let higher = self.known_in.range(..=line.term).next_back().is_none_or(|(_, (known, _))| known.index < id.index);
-        if higher {
-            self.known_in.insert(line.term, (id, line.clone()));
+    pub fn record_commit(&mut self, line: &SharedEvent, id: EntryId) -> Option<Violation> {
+        let is_higher = self
+            .max_commit_by_term
+            .range(..=line.term)
+            .next_back()
+            .is_none_or(|(_, (known, _))| known.index < id.index);
+        if is_higher {
+            self.max_commit_by_term.insert(line.term, (id, line.clone()));
             // Remove the rows of later terms that this entry makes redundant.
-            while let Some((term, (known, _))) = self.known_in.range(line.term + 1..).next()
+            while let Some((term, (known, _))) = self.max_commit_by_term.range(line.term + 1..).next()
                 && known.index <= id.index
             {
                 let term = *term;
-                self.known_in.remove(&term);
+                self.max_commit_by_term.remove(&term);
             }
         }
-        let here = || (id.index, line.clone());
-        let known = self.committed.entry(id.term).or_insert_with(|| CommittedOfTerm { first: here(), last: here() });
+        let bound = || (id.index, line.clone());
+        let known = self.committed.entry(id.term).or_insert_with(|| CommittedRange { first: bound(), last: bound() });
         if id.index < known.first.0 {
-            known.first = here();
+            known.first = bound();
         }
         if id.index > known.last.0 {
-            known.last = here();
+            known.last = bound();
         }
         // Terms never decrease along a log, so committed entries of earlier terms must precede this one, and those of
         // later terms must follow it.
@@ -116,22 +120,22 @@ impl Terms {
         let (term, (index, earlier)) = before.or(after.filter(|(_, (index, _))| *index <= id.index))?;
         let other = EntryId::new(*index, term);
         let why = format!("{id} is committed by {}, and {other} by {}", line.node, earlier.node);
-        Some(against(earlier, Property::StateMachineSafety, line, why))
+        Some(contradiction(earlier, Property::StateMachineSafety, line, why))
     }
 
     /// Checks that the leader of `term` had all entries committed in earlier terms (§5.4). At its election, its log
     /// ended just before the term's first entry.
-    fn lacks_committed(&self, term: Term) -> Option<Violation> {
-        let won = self.beginnings.get(&term)?;
-        let (_, (id, committed)) = self.known_in.range(..term).next_back()?;
+    fn check_leader_completeness(&self, term: Term) -> Option<Violation> {
+        let start = self.starts.get(&term)?;
+        let (_, (id, committed)) = self.max_commit_by_term.range(..term).next_back()?;
         let why =
-            format!("{id} is committed, but not in the log of the leader of t{term}, which ended at {}", won.after);
-        let lacks = self.holds(won.after, *id) == Some(false);
-        lacks.then(|| against(committed, Property::LeaderCompleteness, &won.line, why))
+            format!("{id} is committed, but not in the log of the leader of t{term}, which ended at {}", start.prev);
+        let is_missing = self.log_contains(start.prev, *id) == Some(false);
+        is_missing.then(|| contradiction(committed, Property::LeaderCompleteness, &start.line, why))
     }
 
     /// Records the texts and checksum of `span`, and checks that they match earlier lines about the same entries.
-    pub fn shows(&mut self, line: &KnownLine, span: &Span, property: Property) -> Option<Violation> {
+    pub fn record_span(&mut self, line: &SharedEvent, span: &Span, property: Property) -> Option<Violation> {
         for id in [span.first, span.last] {
             let known = self.texts.entry(id).or_insert_with(|| line.clone());
             let (text, before) = (text(line, id), text(known, id));
@@ -139,19 +143,19 @@ impl Terms {
                 let shown = |text: Option<&EntryText>| text.map(EntryText::to_string).unwrap_or_default();
                 let (text, before) = (shown(text), shown(before));
                 let why = format!("{} shows {id} as {text}, and {} as {before}", line.node, known.node);
-                return Some(against(known, property, line, why));
+                return Some(contradiction(known, property, line, why));
             }
         }
-        let sum = span.sum.or_else(|| self.sum_with(span));
-        sum.and_then(|sum| self.sums_to(line, span.last, sum))
+        let sum = span.sum.or_else(|| self.compute_checksum(span));
+        sum.and_then(|sum| self.record_checksum(line, span.last, sum))
     }
 
     /// Computes the checksum of the log up to the span's last entry. Returns `None` unless the line shows that entry in
     /// full and the preceding checksum is known.
-    fn sum_with(&self, Span { first, last, closing, .. }: &Span) -> Option<u32> {
+    fn compute_checksum(&self, Span { first, last, closing, .. }: &Span) -> Option<u32> {
         let before = match first.index {
             1 => 0,
-            _ => self.sums.get(&self.id_at(*first, first.index - 1)?)?.0,
+            _ => self.checksums.get(&self.id_at(*first, first.index - 1)?)?.0,
         };
         match closing {
             EntryText::Noop => Some(chain(before, *last, Content::Noop)),
@@ -163,18 +167,18 @@ impl Terms {
         }
     }
 
-    pub fn sums_to(&mut self, line: &KnownLine, id: EntryId, sum: u32) -> Option<Violation> {
-        let (known, earlier) = self.sums.entry(id).or_insert_with(|| (sum, line.clone()));
+    pub fn record_checksum(&mut self, line: &SharedEvent, id: EntryId, sum: u32) -> Option<Violation> {
+        let (known, earlier) = self.checksums.entry(id).or_insert_with(|| (sum, line.clone()));
         let why = format!(
             "{} has the checksum {sum:08x} of the log through {id}, and {} {known:08x}",
             line.node, earlier.node
         );
-        (*known != sum).then(|| against(earlier, Property::LogMatching, line, why))
+        (*known != sum).then(|| contradiction(earlier, Property::LogMatching, line, why))
     }
 
     /// Rechecks Leader Completeness after the last line, since a commit may be observed after a later election.
     pub fn finish(&self) -> impl Iterator<Item = Violation> {
-        self.beginnings.keys().filter_map(|term| self.lacks_committed(*term))
+        self.starts.keys().filter_map(|term| self.check_leader_completeness(*term))
     }
 }
 
@@ -187,6 +191,6 @@ fn text(line: &Event, id: EntryId) -> Option<&EntryText> {
 }
 
 /// Creates a violation in which `line` contradicts `earlier`.
-pub fn against(earlier: &KnownLine, property: Property, line: &KnownLine, why: String) -> Violation {
+pub fn contradiction(earlier: &SharedEvent, property: Property, line: &SharedEvent, why: String) -> Violation {
     Violation { property, earlier: Some(earlier.clone()), event: line.clone(), why }
 }

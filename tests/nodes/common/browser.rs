@@ -55,7 +55,7 @@ impl Browser {
     /// One request; returns the value in the answer.
     fn request(&self, method: &str, path: &str, body: &str) -> Json {
         let answer = self.exchange(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-        let value = member(&Json::read(&answer).unwrap_or_else(|why| panic!("{why}: {answer}")), "value");
+        let value = member(&Json::parse(&answer).unwrap_or_else(|why| panic!("{why}: {answer}")), "value");
         let value = value.unwrap_or_else(|| panic!("no value in {answer}"));
         assert!(member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {answer}");
         value

@@ -14,15 +14,15 @@ pub struct CallClaim {
     /// `never …`: no line may match.
     never: bool,
     /// Each of these nodes must have such a line. `None`: any node.
-    by: Option<Vec<NodeId>>,
-    what: What,
+    sources: Option<Vec<NodeId>>,
+    pattern: Pattern,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum What {
+enum Pattern {
     /// A part of a line.
     Text(String),
-    /// A call, perhaps with its answer, as [`plain`] writes it.
+    /// A call, perhaps with its answer, as [`normalize_call`] writes it.
     Call(String),
     /// The node says in is_leader() that it leads, or makes a call that only a leader makes.
     Leads,
@@ -34,129 +34,132 @@ enum What {
     Append(String, bool),
 }
 
-const WORDS: &str = "write leads, a call like request_vote(1, 2) = True, a text in quotation marks, or has \"SET 5\"";
+const SYNTAX_HINT: &str =
+    "write leads, a call like request_vote(1, 2) = True, a text in quotation marks, or has \"SET 5\"";
 
 impl ReadClaim for CallClaim {
     fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<CallClaim, String> {
         if let ["leader", node @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] {
             return match (never, node) {
                 (true, _) => Err("leader refers to the current state: write see leader, or never 1: leads".to_string()),
-                (_, []) => Ok(CallClaim { never, by: None, what: What::Leader(None) }),
-                _ => Ok(CallClaim { never, by: None, what: What::Leader(Some(members.one_node(node)?)) }),
+                (_, []) => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(None) }),
+                _ => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(Some(members.one_node(node)?)) }),
             };
         }
         // Names end at the first colon, unless it belongs to a call or a text.
         let (before, after) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
-        let (by, what) = match names[..] {
-            ["*"] => (Some(members.all()), said(after)?),
-            ["client"] => (None, appended(after)?),
+        let (sources, pattern) = match names[..] {
+            ["*"] => (Some(members.all()), parse_pattern(after)?),
+            ["client"] => (None, parse_append(after)?),
             ["judge"] => return Err("not needed with Python nodes: the page highlights violations itself".to_string()),
-            [first, ..] if named_node(first).is_some() => (Some(members.some_nodes(&names)?), said(after)?),
-            _ => (None, said(text)?),
+            [first, ..] if named_node(first).is_some() => (Some(members.some_nodes(&names)?), parse_pattern(after)?),
+            _ => (None, parse_pattern(text)?),
         };
-        if matches!(what, What::Has(_)) && (never || by.is_none()) {
+        if matches!(pattern, Pattern::Has(_)) && (never || sources.is_none()) {
             return Err("has refers to the current state of some nodes: write see 2 3: has \"SET 5\"".to_string());
         }
-        Ok(CallClaim { never, by, what })
+        Ok(CallClaim { never, sources, pattern })
     }
 }
 
 /// `"SET 5"`, `request_vote(1, 2)`, `request_vote(1, 2) = True`
-fn said(text: &str) -> Result<What, String> {
+fn parse_pattern(text: &str) -> Result<Pattern, String> {
     let text = text.trim();
     if text == "leads" {
-        return Ok(What::Leads);
+        return Ok(Pattern::Leads);
     }
     if let Some(quoted) = text.strip_prefix("has ") {
         let string = unquote(quoted.trim()).ok().filter(|string| !string.is_empty());
-        let wrong = || "expected a string in quotation marks: has \"SET 5\"".to_string();
-        return string.map(|string| What::Has(string.into_owned())).ok_or_else(wrong);
+        let error = || "expected a string in quotation marks: has \"SET 5\"".to_string();
+        return string.map(|string| Pattern::Has(string.into_owned())).ok_or_else(error);
     }
     let inside = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
     if let Some(inside) = inside {
-        return Ok(What::Text(inside.replace("\\\"", "\"")));
+        return Ok(Pattern::Text(inside.replace("\\\"", "\"")));
     }
     let (name, rest) = text.split_once('(').unwrap_or((text, ""));
-    let is_name = !name.is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || "_.".contains(letter));
+    let is_name = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_.".contains(c));
     let answer = rest.rsplit_once(')').map(|(_, answer)| answer.trim());
     match (answer, text.split_whitespace().next()) {
-        (Some(answer), _) if is_name && (answer.is_empty() || answer.starts_with('=')) => Ok(What::Call(plain(text))),
-        (_, Some(word)) => Err(format!("{word} is not allowed in a claim about Python nodes: {WORDS}")),
-        (_, None) => Err(format!("expected a claim: {WORDS}")),
+        (Some(answer), _) if is_name && (answer.is_empty() || answer.starts_with('=')) => {
+            Ok(Pattern::Call(normalize_call(text)))
+        }
+        (_, Some(word)) => Err(format!("{word} is not allowed in a claim about Python nodes: {SYNTAX_HINT}")),
+        (_, None) => Err(format!("expected a claim: {SYNTAX_HINT}")),
     }
 }
 
 /// `append "SET 5" ok`
-fn appended(text: &str) -> Result<What, String> {
+fn parse_append(text: &str) -> Result<Pattern, String> {
     let (request, answer) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), answer) {
-        (Some(string), "ok" | "unknown") => Ok(What::Append(string.trim().to_string(), answer == "ok")),
+        (Some(string), "ok" | "unknown") => Ok(Pattern::Append(string.trim().to_string(), answer == "ok")),
         _ => Err("with Python nodes a client gets ok or unknown: see client: append \"SET 5\" ok".to_string()),
     }
 }
 
 /// Writes a call in one form, so that all its spellings are equal: with `"` for each quote, and without blanks outside
 /// of strings.
-fn plain(text: &str) -> String {
+fn normalize_call(text: &str) -> String {
     let mut strings = Strings::default();
     let text = text.replace('\'', "\"");
-    text.chars().filter(|letter| strings.step(*letter) || !letter.is_whitespace()).collect()
+    text.chars().filter(|c| strings.step(*c) || !c.is_whitespace()).collect()
 }
 
 /// The node (`None`: a client) and the text of a line like `12:00:07.000 node_1 request_vote(1, 1)`.
-fn speaker(line: &str) -> Option<(Option<NodeId>, &str)> {
+fn split_line(line: &str) -> Option<(Option<NodeId>, &str)> {
     let mut words = line.splitn(3, ' ');
-    let (name, said) = (words.nth(1)?, words.next()?);
+    let (name, text) = (words.nth(1)?, words.next()?);
     match named_node(name) {
         None if name != "web" => None,
-        node => Some((node, said.strip_prefix("prints ").unwrap_or(said))),
+        node => Some((node, text.strip_prefix("prints ").unwrap_or(text))),
     }
 }
 
-impl What {
-    fn fits(&self, said: &str) -> bool {
+impl Pattern {
+    fn matches(&self, line: &str) -> bool {
         match self {
-            What::Text(text) => said.contains(text),
-            What::Call(call) => plain(said).contains(call),
-            What::Leader(_) | What::Has(_) => false,
-            What::Leads => said == "leads" || (said.starts_with("is_leader() = ") && !said.contains(": ")),
-            What::Append(string, is_ok) => {
-                let answer = said.strip_prefix(&format!("append {string}: "));
+            Pattern::Text(text) => line.contains(text),
+            Pattern::Call(call) => normalize_call(line).contains(call),
+            Pattern::Leader(_) | Pattern::Has(_) => false,
+            Pattern::Leads => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
+            Pattern::Append(string, is_ok) => {
+                let answer = line.strip_prefix(&format!("append {string}: "));
                 answer.is_some_and(|answer| answer != "asked" && (answer == "ok") == *is_ok)
             }
         }
     }
 
     /// A line that does not match but is similar, like the same call with another answer. The error shows it.
-    fn is_near(&self, said: &str) -> bool {
+    fn is_near_match(&self, line: &str) -> bool {
         match self {
-            What::Text(_) | What::Leads | What::Leader(_) | What::Has(_) => false,
-            What::Call(call) => said.contains(call.split('(').next().unwrap_or_default()),
-            What::Append(string, _) => said.contains(&**string),
+            Pattern::Text(_) | Pattern::Leads | Pattern::Leader(_) | Pattern::Has(_) => false,
+            Pattern::Call(call) => line.contains(call.split('(').next().unwrap_or_default()),
+            Pattern::Append(string, _) => line.contains(&**string),
         }
     }
 }
 
 impl CallClaim {
     /// Judges a claim with `has` by asking the nodes. `None`: this is another claim.
-    pub fn judge_memory(&self, world: &mut World) -> Result<Option<Finding>, Halt> {
-        let What::Has(string) = &self.what else { return Ok(None) };
-        for node in self.by.iter().flatten() {
-            if !world.has(*node, string)? {
-                let why = match world.node(*node).runs() {
+    pub fn check_memory(&self, world: &mut World) -> Result<Option<Finding>, Halt> {
+        let Pattern::Has(string) = &self.pattern else { return Ok(None) };
+        for node in self.sources.iter().flatten() {
+            if !world.has_string(*node, string)? {
+                let reason = match world.node(*node).is_running() {
                     true => format!("{node} does not have {} in memory or in a file", quote(string)),
                     false => format!("{node} is down"),
                 };
-                return Ok(Some(Finding::Broken(Vec::new(), why)));
+                return Ok(Some(Finding::Broken(Vec::new(), reason)));
             }
         }
         Ok(Some(Finding::Holds(Vec::new())))
     }
 
     /// Judges the claim by all lines until now, and by the nodes that lead now.
-    pub fn judge<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
-        if let What::Leader(node) = self.what {
+    pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
+        if let Pattern::Leader(node) = self.pattern {
             return match leaders {
                 [one] if node.is_none_or(|node| node == *one) => Finding::Holds(Vec::new()),
                 [] => Finding::Broken(Vec::new(), "now no node leads".to_string()),
@@ -164,28 +167,28 @@ impl CallClaim {
                 all => Finding::Broken(Vec::new(), format!("now {} nodes lead", all.len())),
             };
         }
-        let mut missing = match &self.by {
+        let mut missing = match &self.sources {
             Some(nodes) => nodes.iter().copied().map(Some).collect(),
             None => vec![None],
         };
-        let is_client = matches!(self.what, What::Append(..));
+        let is_client = matches!(self.pattern, Pattern::Append(..));
         let (mut found, mut nearest) = (Vec::new(), None);
-        for (place, line) in lines.enumerate() {
-            let Some((node, said)) = speaker(line).filter(|(node, _)| node.is_none() == is_client) else { continue };
-            let by = node.filter(|_| self.by.is_some());
-            let Some(at) = missing.iter().position(|one| *one == by) else { continue };
-            match self.what.fits(said) {
-                true if self.never => return Finding::Came(place),
+        for (index, line) in lines.enumerate() {
+            let Some((node, text)) = split_line(line).filter(|(node, _)| node.is_none() == is_client) else { continue };
+            let sources = node.filter(|_| self.sources.is_some());
+            let Some(at) = missing.iter().position(|one| *one == sources) else { continue };
+            match self.pattern.matches(text) {
+                true if self.never => return Finding::Came(index),
                 true => {
                     missing.remove(at);
-                    found.push(place);
+                    found.push(index);
                 }
-                false if self.what.is_near(said) => nearest = Some(place),
+                false if self.pattern.is_near_match(text) => nearest = Some(index),
                 false => {}
             }
         }
         match missing.first().filter(|_| !self.never) {
-            Some(by) => Finding::Missing { by: *by, nearest },
+            Some(sources) => Finding::Missing { by: *sources, nearest },
             None => Finding::Holds(found),
         }
     }
@@ -210,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_is_about_calls_and_texts() {
+    fn claims_match_calls_and_texts() {
         for (text, lines) in [
             ("2: request_vote(1,1) = True", vec![2]),
             ("1 : request_vote(1, 1)", vec![1]),
@@ -222,7 +225,7 @@ mod tests {
             ("1: leads", vec![6]),
         ] {
             let claim = claim(false, text).unwrap();
-            assert_eq!(claim.judge(RUN.into_iter(), &[]), Finding::Holds(lines), "{text}");
+            assert_eq!(claim.check(RUN.into_iter(), &[]), Finding::Holds(lines), "{text}");
         }
         let missing = |by, nearest| Finding::Missing { by, nearest };
         for (text, finding) in [
@@ -230,25 +233,25 @@ mod tests {
             ("*: \"SET 5\"", missing(Some(NodeId(2)), None)),
             ("client: append \"SET 5\" unknown", missing(None, Some(4))),
         ] {
-            assert_eq!(claim(false, text).unwrap().judge(RUN.into_iter(), &[]), finding, "{text}");
+            assert_eq!(claim(false, text).unwrap().check(RUN.into_iter(), &[]), finding, "{text}");
         }
         let now = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
-            claim(false, text).unwrap().judge(RUN.into_iter(), &leaders).why(|line| RUN[line])
+            claim(false, text).unwrap().check(RUN.into_iter(), &leaders).why(|line| RUN[line])
         };
         assert_eq!((now("leader", &[2]), now("leader 2", &[2])), (None, None));
         assert_eq!(now("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
         assert_eq!(now("leader", &[]).as_deref(), Some("now no node leads"));
         assert_eq!(now("leader 2", &[1, 2]).as_deref(), Some("now 2 nodes lead"));
-        assert_eq!(claim(true, "3: \"SET 5\"").unwrap().judge(RUN.into_iter(), &[]), Finding::Came(5));
-        assert_eq!(claim(true, "\"rint\"").unwrap().judge(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(claim(true, "\"SET5\"").unwrap().judge(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(claim(true, "2: \"SET 5\"").unwrap().judge(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
+        assert_eq!(claim(true, "3: \"SET 5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Came(5));
+        assert_eq!(claim(true, "\"rint\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
+        assert_eq!(claim(true, "\"SET5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
+        assert_eq!(claim(true, "2: \"SET 5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
     }
 
     #[test]
-    fn words_of_our_own_log_are_refused_with_a_fix() {
-        for (text, why) in [
+    fn rejects_invalid_claims_with_a_hint() {
+        for (text, reason) in [
             ("2: COMMIT", "COMMIT is not allowed in a claim about Python nodes: write leads, a call like"),
             ("1: LEADER STATE", "LEADER is not allowed"),
             ("9: \"x\"", "expected a node, 1 to 3"),
@@ -259,8 +262,8 @@ mod tests {
             ("1: has SET 5", "expected a string in quotation marks"),
             ("leader 4", "expected a node, 1 to 3"),
         ] {
-            let wrong = claim(false, text).unwrap_err();
-            assert!(wrong.contains(why), "{text}: {wrong}");
+            let error = claim(false, text).unwrap_err();
+            assert!(error.contains(reason), "{text}: {error}");
         }
     }
 }

@@ -6,117 +6,123 @@ use raft_lab::types::{Command, NodeId};
 
 use super::claims::CallClaim;
 use super::connections::HeldMessage;
-use super::limits::MAX_AT_ONCE;
-use super::{ANSWER_TICKS, Halt, World, not_held};
-use crate::exam::student::ALL;
-use crate::exam::student::history::{NodeState, RunEvent, Who};
+use super::limits::MAX_STEPS_PER_INSTANT;
+use super::{Halt, RESPONSE_TICKS, World, abort_run};
+use crate::exam::student::ALL_NODES;
+use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
 /// How long `timer` lets a node's own time pass at most, in seconds.
-const ALONE: f64 = 60.0;
+const MAX_TIMER_SECONDS: f64 = 60.0;
 
-fn wrong<T>(why: impl Into<String>) -> Result<T, Halt> {
-    Err(Halt::Wrong(why.into()))
+fn invalid<T>(reason: impl Into<String>) -> Result<T, Halt> {
+    Err(Halt::InvalidLine(reason.into()))
 }
 
-fn cannot<T>(why: &str) -> Result<T, Halt> {
-    wrong(format!("not possible with Python nodes: {why}"))
+fn unsupported<T>(reason: &str) -> Result<T, Halt> {
+    invalid(format!("not possible with Python nodes: {reason}"))
 }
 
 impl World {
-    pub fn carry_out(&mut self, says: &Instruction<CallClaim>) -> Result<(), Halt> {
-        match says {
+    pub fn execute(&mut self, instruction: &Instruction<CallClaim>) -> Result<(), Halt> {
+        match instruction {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
-            Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL)?,
-            Instruction::Lab { .. } => return wrong("Python nodes always run as three nodes, without settings: lab 3"),
-            Instruction::Timer(node) => self.timer(*node)?,
+            Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
+            Instruction::Lab { .. } => {
+                return invalid("Python nodes always run as three nodes, without settings: lab 3");
+            }
+            Instruction::Timer(node) => self.run_until_call(*node)?,
             Instruction::Run(time) => self.run(*time)?,
             Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver(messages) => {
-                self.take(messages)?.into_iter().try_for_each(|message| self.arrive(message))?;
+                self.take_messages(messages)?.into_iter().try_for_each(|message| self.deliver_and_run(message))?;
             }
-            Instruction::Drop(messages) => self.take(messages)?.into_iter().for_each(|message| self.lose(message)),
+            Instruction::Drop(messages) => {
+                self.take_messages(messages)?.into_iter().for_each(|message| self.lose(message))
+            }
             Instruction::Crash(nodes) => {
                 let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
                 if let Some(node) = nodes.iter().find(is_down) {
-                    return wrong(format!("{node} is already down"));
+                    return invalid(format!("{node} is already down"));
                 }
                 nodes.iter().for_each(|node| self.stop(*node));
             }
-            Instruction::Restart(nodes) => match nodes.iter().find(|node| self.node(**node).runs()) {
-                Some(node) => return wrong(format!("{node} runs already")),
+            Instruction::Restart(nodes) => match nodes.iter().find(|node| self.node(**node).is_running()) {
+                Some(node) => return invalid(format!("{node} runs already")),
                 None => self.start(nodes)?,
             },
             Instruction::Cut(links) => self.cut(links),
             Instruction::Heal(links) => self.heal(links),
-            Instruction::Partition(apart) => {
+            Instruction::Partition(cut_links) => {
                 self.heal(&Members(3).links());
-                self.cut(apart);
+                self.cut(cut_links);
             }
             Instruction::Vote(node, term, candidate) => {
-                self.check_runs(*node)?;
+                self.ensure_running(*node)?;
                 let [term, candidate] = [*term, candidate.0].map(|number| Value::Int(number as i64));
-                self.ask(Who::Examiner, *node, "request_vote", vec![term, candidate])?;
+                self.call_node(Caller::Examiner, *node, "request_vote", vec![term, candidate])?;
             }
-            Instruction::Play(node, manner) => self.play(*node, *manner),
-            Instruction::Duplicate(_) => return cannot("a call uses a TCP connection, so it never arrives twice"),
-            Instruction::Snapshot(_) => return cannot("they have no snapshots"),
-            Instruction::Read(..) => return cannot("the lab has no call for reading"),
+            Instruction::Play(node, manner) => self.simulate(*node, *manner),
+            Instruction::Duplicate(_) => return unsupported("a call uses a TCP connection, so it never arrives twice"),
+            Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
+            Instruction::Read(..) => return unsupported("the lab has no call for reading"),
             Instruction::Write(node, Command::Append { text, .. }) => {
-                self.check_runs(*node)?;
-                self.ask(Who::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
+                self.ensure_running(*node)?;
+                self.call_node(Caller::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
             }
-            Instruction::Write(..) => return cannot("they have one log, and no keys"),
-            Instruction::Goal(..) => return cannot("levels need the built-in nodes"),
+            Instruction::Write(..) => return unsupported("they have one log, and no keys"),
+            Instruction::Goal(..) => return unsupported("levels need the built-in nodes"),
         }
-        self.end_line()
+        self.finish_step()
     }
 
     /// Ends a line of a story: the nodes act on the messages, and say whether they lead.
-    pub fn end_line(&mut self) -> Result<(), Halt> {
+    pub fn finish_step(&mut self) -> Result<(), Halt> {
         self.settle()?;
-        self.ask_who_leads()
+        self.poll_leaders()
     }
 
-    pub fn check_runs(&mut self, id: NodeId) -> Result<(), Halt> {
-        let runs = self.node(id).runs();
+    pub fn ensure_running(&mut self, id: NodeId) -> Result<(), Halt> {
+        let is_running = self.node(id).is_running();
         match self.history.nodes.get(&id) {
-            Some(NodeState::Played(_)) => wrong(format!("the story simulates {id}; restart {} starts your node", id.0)),
-            _ if !runs => wrong(format!("{id} is down")),
+            Some(NodeState::Simulated(_)) => {
+                invalid(format!("the story simulates {id}; restart {} starts your node", id.0))
+            }
+            _ if !is_running => invalid(format!("{id} is down")),
             _ => Ok(()),
         }
     }
 
     /// Lets the node's own time pass until it calls another one.
-    fn timer(&mut self, id: NodeId) -> Result<(), Halt> {
-        self.check_runs(id)?;
-        let end = self.node(id).now + ALONE;
-        self.go(id, end, true)?;
-        if !self.node(id).called && self.node(id).now >= end {
-            let waits = self.waits_for(id).map_or(String::new(), |other| format!(": it waits for {other}"));
-            self.note(id, end, RunEvent::Silent(id, format!("calls nobody for {ALONE} s{waits}")));
+    fn run_until_call(&mut self, id: NodeId) -> Result<(), Halt> {
+        self.ensure_running(id)?;
+        let end = self.node(id).now + MAX_TIMER_SECONDS;
+        self.run_node(id, end, true)?;
+        if !self.node(id).has_called && self.node(id).now >= end {
+            let suffix = self.awaited_node(id).map_or(String::new(), |other| format!(": it waits for {other}"));
+            self.record(id, end, RunEvent::Silent(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")));
         }
         Ok(())
     }
 
-    fn arrive(&mut self, message: HeldMessage) -> Result<(), Halt> {
-        self.node(message.to).answer_ticks = ANSWER_TICKS;
+    fn deliver_and_run(&mut self, message: HeldMessage) -> Result<(), Halt> {
+        self.node(message.to).response_ticks = RESPONSE_TICKS;
         self.deliver(message)?;
-        self.let_answer()
+        self.run_until_responded()
     }
 
     /// Delivers all messages, and then those that they cause.
     fn deliver_all(&mut self) -> Result<(), Halt> {
-        for _ in 0..MAX_AT_ONCE {
-            if self.under_way.is_empty() {
+        for _ in 0..MAX_STEPS_PER_INSTANT {
+            if self.in_flight.is_empty() {
                 return Ok(());
             }
-            let next = self.under_way.remove(0);
-            self.arrive(next)?;
+            let next = self.in_flight.remove(0);
+            self.deliver_and_run(next)?;
         }
-        not_held(format!("messages are still in flight after {MAX_AT_ONCE} deliveries"))
+        abort_run(format!("messages are still in flight after {MAX_STEPS_PER_INSTANT} deliveries"))
     }
 
-    fn take(&mut self, (links, place): &Messages) -> Result<Vec<HeldMessage>, Halt> {
-        network::take(&mut self.under_way, links, *place).map_err(Halt::Wrong)
+    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, Halt> {
+        network::take(&mut self.in_flight, links, *position).map_err(Halt::InvalidLine)
     }
 }

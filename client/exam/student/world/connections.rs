@@ -6,42 +6,42 @@ use raft_lab::play::Direction;
 use raft_lab::play::network::Pending;
 use raft_lab::types::NodeId;
 
-use crate::exam::student::history::Who;
+use crate::exam::student::history::Caller;
 use crate::exam::student::message::HttpMessage;
 
 /// The lab's port.
-pub const PORT: u16 = 1234;
+pub const LAB_PORT: u16 = 1234;
 /// While a story lets time pass for all nodes, they run in rounds of this length, in seconds. What a node sends arrives
 /// in the next round.
-pub const ROUND: f64 = 0.01;
+pub const ROUND_SECONDS: f64 = 0.01;
 
-pub fn seconds(rounds: u64) -> f64 {
-    rounds as f64 * ROUND
+pub fn rounds_to_seconds(rounds: u64) -> f64 {
+    rounds as f64 * ROUND_SECONDS
 }
 
 pub struct HeldConnection {
-    pub from: Who,
+    pub from: Caller,
     pub to: NodeId,
     pub port: u16,
     /// The process IDs at both ends. 0: none.
-    pub caller: u32,
-    pub called: u32,
+    pub caller_pid: u32,
+    pub callee_pid: u32,
     /// What the caller has sent.
-    pub asked: ByteStream,
+    pub requests: ByteStream,
     /// What the called node has sent.
-    pub answered: ByteStream,
+    pub responses: ByteStream,
     /// The numbers of the delivered calls that have no answer yet.
-    pub open: VecDeque<usize>,
+    pub pending_calls: VecDeque<usize>,
 }
 
 impl HeldConnection {
-    pub fn new(from: Who, caller: u32, to: NodeId, port: u16) -> HeldConnection {
-        let (asked, answered, open) = (ByteStream::default(), ByteStream::default(), VecDeque::new());
-        HeldConnection { from, to, port, caller, called: 0, asked, answered, open }
+    pub fn new(from: Caller, caller_pid: u32, to: NodeId, port: u16) -> HeldConnection {
+        let (requests, responses, pending_calls) = (ByteStream::default(), ByteStream::default(), VecDeque::new());
+        HeldConnection { from, to, port, caller_pid, callee_pid: 0, requests, responses, pending_calls }
     }
 
-    pub fn stream(&mut self, answers: bool) -> &mut ByteStream {
-        if answers { &mut self.answered } else { &mut self.asked }
+    pub fn stream(&mut self, from_callee: bool) -> &mut ByteStream {
+        if from_callee { &mut self.responses } else { &mut self.requests }
     }
 }
 
@@ -56,10 +56,10 @@ pub struct ByteStream {
 pub enum MessageKind {
     /// One node calls another one.
     Call,
-    /// `goes_on`: the connection stays open for more calls.
-    Answer { goes_on: bool },
+    /// `keep_alive`: the connection stays open for more calls.
+    Response { keep_alive: bool },
     /// The called node sends something for which the caller has not asked, like a greeting. It has no answer.
-    Unasked,
+    Unsolicited,
     /// It has no answer.
     Datagram(DatagramPorts),
 }
@@ -80,20 +80,20 @@ pub struct HeldMessage {
     /// The number of its [`Exchange`](crate::exam::student::history::Exchange).
     pub call: usize,
     /// The round in which it arrives, if the story lets time pass for all nodes.
-    pub arrives: u64,
+    pub arrival_round: u64,
     pub connection: u64,
     pub bytes: Vec<u8>,
 }
 
 impl ByteStream {
     /// The next whole message. If the bytes are no HTTP, they count as one message.
-    pub fn next(&mut self) -> Option<HttpMessage> {
+    pub fn next_message(&mut self) -> Option<HttpMessage> {
         let head = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
         let head = String::from_utf8_lossy(&self.bytes[..head]).to_ascii_lowercase();
         let has_length = ["\ncontent-length:", "\ntransfer-encoding:"].iter().any(|name| head.contains(name));
         let message = match head.lines().next()? {
             first if !first.contains("http/1") => {
-                HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), goes_on: true }
+                HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true }
             }
             // An answer without a length ends with its connection.
             first if first.starts_with("http/") && !has_length && !self.is_closed => return None,
@@ -113,7 +113,7 @@ impl HeldMessage {
         connection: u64,
         bytes: Vec<u8>,
     ) -> HeldMessage {
-        HeldMessage { id: 0, from, to, kind, call, arrives: 0, connection, bytes }
+        HeldMessage { id: 0, from, to, kind, call, arrival_round: 0, connection, bytes }
     }
 }
 

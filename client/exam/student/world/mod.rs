@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-use connections::{HeldConnection, HeldMessage, seconds};
+use connections::{HeldConnection, HeldMessage, rounds_to_seconds};
 use control::{ControlConnection, ControlListener};
 use fork_server::ForkServer;
 use raft_lab::play::network::Cuts;
@@ -40,29 +40,29 @@ use super::processes::Python;
 use crate::terminal::output::Failure;
 
 /// The time between two events of the history, in seconds. It is so short because a node may print thousands of lines.
-const MOMENT: f64 = 1e-6;
+const EVENT_SPACING: f64 = 1e-6;
 /// A step of a node's own time while it starts or owes an answer, in seconds.
 const TICK: f64 = 0.05;
 /// The most ticks that a node may take for its answers after a message has arrived.
-const ANSWER_TICKS: usize = 20;
+const RESPONSE_TICKS: usize = 20;
 const MB: usize = 1024 * 1024;
 
 /// Why a story cannot go on.
 #[derive(Debug)]
 pub enum Halt {
     /// Its next line cannot be carried out.
-    Wrong(String),
+    InvalidLine(String),
     /// The whole run does not count: no node has started, or one does something that cannot be held.
-    Void(String),
+    InvalidRun(String),
 }
 
 impl Halt {
     /// The first words of the message if a node cannot be held.
-    pub const VOID: &str = "Nothing was checked: ";
+    pub const INVALID_RUN_PREFIX: &str = "Nothing was checked: ";
 }
 
-fn not_held<T>(why: impl fmt::Display) -> Result<T, Halt> {
-    Err(Halt::Void(format!("{}{why}", Halt::VOID)))
+fn abort_run<T>(reason: impl fmt::Display) -> Result<T, Halt> {
+    Err(Halt::InvalidRun(format!("{}{reason}", Halt::INVALID_RUN_PREFIX)))
 }
 
 /// A node of the student. While it is stopped its time stands still.
@@ -71,36 +71,36 @@ pub struct HeldNode {
     /// Its own time, in seconds.
     pub now: f64,
     /// How many seconds it is ahead of the common time.
-    ahead: f64,
+    clock_offset: f64,
     /// It has called another node since it last began to run.
-    pub called: bool,
+    pub has_called: bool,
     /// The connections to its processes. When the first process ends, all others end too, as in a container. `None`
-    /// while [`World::hear`] uses the connection.
+    /// while [`World::wait_until_idle`] uses the connection.
     processes: Vec<Option<ControlConnection>>,
     /// Processes that have ended, until their parents wait for them.
-    ended: Vec<u32>,
+    exited_pids: Vec<u32>,
     /// The messages that each process gets when it next runs.
-    news: BTreeMap<u32, Vec<u8>>,
+    inbox: BTreeMap<u32, Vec<u8>>,
     /// The process that serves each port, and whether the port is for datagrams.
     ports: BTreeMap<(u16, bool), u32>,
-    starts: u64,
-    flushes: bool,
+    start_count: u64,
+    has_flushed: bool,
     /// It has accepted a connection to the lab's port.
-    pub accepts: bool,
-    /// How many of its [`ANSWER_TICKS`] are left.
-    answer_ticks: usize,
+    pub has_accepted: bool,
+    /// How many of its [`RESPONSE_TICKS`] are left.
+    response_ticks: usize,
     /// `None` until it is started.
     output: Option<HeldOutput>,
 }
 
 impl HeldNode {
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         !self.processes.is_empty()
     }
 
     /// When its next timer ends.
-    fn due(&self) -> Option<f64> {
-        self.processes.iter().flatten().filter_map(|process| process.due).min_by(f64::total_cmp)
+    fn next_timer(&self) -> Option<f64> {
+        self.processes.iter().flatten().filter_map(|process| process.next_timer).min_by(f64::total_cmp)
     }
 }
 
@@ -120,13 +120,13 @@ impl Limits {
 
 /// Counters since the story began.
 #[derive(Default)]
-struct Counts {
-    /// The common time, in [`ROUND`](connections::ROUND)s.
+struct Counters {
+    /// The common time, in units of [`ROUND_SECONDS`](connections::ROUND_SECONDS).
     rounds: u64,
     /// The time of the last event. No two events have the same time.
-    at: f64,
+    last_event_at: f64,
     /// The last number of a connection or a message.
-    next: u64,
+    last_id: u64,
     bytes: usize,
     prints: usize,
     turns: usize,
@@ -139,34 +139,34 @@ pub struct World {
     /// The student's own file, with its whole path.
     pub file: PathBuf,
     /// The number of this story. Each story has its own folder.
-    story: u64,
+    story_number: u64,
     nodes: BTreeMap<NodeId, HeldNode>,
     pub history: History,
     pub page_writer: PageWriter,
-    pub under_way: Vec<HeldMessage>,
+    pub in_flight: Vec<HeldMessage>,
     connections: BTreeMap<u64, HeldConnection>,
-    cut: Cuts,
-    counts: Counts,
+    cuts: Cuts,
+    counters: Counters,
     /// How much the nodes may send and print in this story.
     pub limits: Limits,
 }
 
 impl World {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<World, Failure> {
-        let closed = |error| Failure::NotDone(format!("cannot open a port on 127.0.0.1: {error}"));
+        let listen_error = |error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}"));
         Ok(World {
-            listener: ControlListener::open().map_err(closed)?,
+            listener: ControlListener::open().map_err(listen_error)?,
             fork_server: ForkServer::start(python)?,
             python: python.clone(),
             file,
-            story: 0,
+            story_number: 0,
             nodes: BTreeMap::new(),
             history: History::default(),
             page_writer: PageWriter::default(),
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             connections: BTreeMap::new(),
-            cut: Cuts::default(),
-            counts: Counts::default(),
+            cuts: Cuts::default(),
+            counters: Counters::default(),
             limits: Limits::PAGE,
         })
     }
@@ -174,20 +174,21 @@ impl World {
     /// Ends all nodes, and forgets the story.
     pub fn clear(&mut self) {
         for process in self.nodes.values().filter_map(|node| node.processes.first()?.as_ref()) {
-            self.fork_server.end(process.pid);
+            self.fork_server.kill(process.pid);
         }
-        let _ = fs::remove_dir_all(self.folder());
-        self.story += 1;
+        let _ = fs::remove_dir_all(self.story_dir());
+        self.story_number += 1;
         self.limits = Limits::PAGE;
-        (self.history, self.page_writer, self.counts) = (History::default(), PageWriter::default(), Counts::default());
+        (self.history, self.page_writer, self.counters) =
+            (History::default(), PageWriter::default(), Counters::default());
         self.nodes.clear();
-        self.under_way.clear();
+        self.in_flight.clear();
         self.connections.clear();
-        self.cut = Cuts::default();
+        self.cuts = Cuts::default();
     }
 
-    fn folder(&self) -> PathBuf {
-        self.fork_server.folder.path.join(self.story.to_string())
+    fn story_dir(&self) -> PathBuf {
+        self.fork_server.temp_dir.path.join(self.story_number.to_string())
     }
 
     pub fn node(&mut self, id: NodeId) -> &mut HeldNode {
@@ -195,71 +196,72 @@ impl World {
     }
 
     /// Why no node runs any more. `None`: a node still runs.
-    pub fn is_over(&self) -> Option<&str> {
+    pub fn exit_reason(&self) -> Option<&str> {
         let raised = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
-        (!self.nodes.values().any(HeldNode::runs)).then(|| raised.unwrap_or("its nodes exit immediately"))
+        (!self.nodes.values().any(HeldNode::is_running)).then(|| raised.unwrap_or("its nodes exit immediately"))
     }
 
     /// The common time, in seconds since the story began. Each later event has a later time.
     pub fn now(&self) -> f64 {
-        self.counts.at.max(seconds(self.counts.rounds))
+        self.counters.last_event_at.max(rounds_to_seconds(self.counters.rounds))
     }
 
     /// A port that the node serves instead of the lab's.
-    pub fn port(&self, id: NodeId) -> Option<u16> {
-        self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(port, _)| *port)
+    pub fn other_port(&self, id: NodeId) -> Option<u16> {
+        self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
     }
 
     /// Whether lines would come late in a container, because no node flushes its output.
-    pub fn prints_late(&self) -> bool {
-        !self.nodes.values().any(|node| node.flushes)
+    pub fn is_output_buffered(&self) -> bool {
+        !self.nodes.values().any(|node| node.has_flushed)
     }
 
     pub fn leaders(&self) -> Vec<NodeId> {
         self.history.leaders(self.now())
     }
 
-    /// The time of a new event. If it belongs to a node, `own` has the node's own time.
-    fn moment(&mut self, own: Option<(NodeId, f64)>) -> f64 {
-        self.counts.at = seconds(self.counts.rounds).max(self.counts.at + MOMENT);
-        if let Some((node, now)) = own {
-            self.page_writer.clocks.set(node, self.counts.at, now);
+    /// The time of a new event. If it belongs to a node, `local_time` has the node's own time.
+    fn next_event_time(&mut self, local_time: Option<(NodeId, f64)>) -> f64 {
+        self.counters.last_event_at =
+            rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + EVENT_SPACING);
+        if let Some((node, now)) = local_time {
+            self.page_writer.clocks.set(node, self.counters.last_event_at, now);
         }
-        self.counts.at
+        self.counters.last_event_at
     }
 
     /// Records an event of the node. `now` is its own time.
-    pub fn note(&mut self, node: NodeId, now: f64, event: RunEvent) {
-        let at = self.moment(Some((node, now)));
+    pub fn record(&mut self, node: NodeId, now: f64, event: RunEvent) {
+        let at = self.next_event_time(Some((node, now)));
         self.history.events.push((at, event));
     }
 
-    fn disturb(&mut self, node: NodeId, what: RunEvent) {
+    fn record_disturbance(&mut self, node: NodeId, event: RunEvent) {
         let now = self.node(node).now;
-        let at = self.moment(Some((node, now)));
-        self.history.disturb(at, what);
+        let at = self.next_event_time(Some((node, now)));
+        self.history.record_disturbance(at, event);
     }
 
     /// Adds to the history what the node prints at its own time `now`.
-    fn prints(&mut self, id: NodeId, now: f64, data: &[u8]) {
-        for event in self.node(id).output.as_mut().map(|output| output.add(data)).unwrap_or_default() {
-            self.note_output(id, now, event);
+    fn feed_output(&mut self, id: NodeId, now: f64, data: &[u8]) {
+        for event in self.node(id).output.as_mut().map(|output| output.feed(data)).unwrap_or_default() {
+            self.record_output(id, now, event);
         }
     }
 
     /// Takes text without an end of line as a whole line.
-    pub fn prints_rest(&mut self, id: NodeId) {
+    pub fn flush_output(&mut self, id: NodeId) {
         let node = self.node(id);
         if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(HeldOutput::flush)) {
-            self.note_output(id, now, event);
+            self.record_output(id, now, event);
         }
     }
 
-    fn note_output(&mut self, id: NodeId, now: f64, event: RunEvent) {
+    fn record_output(&mut self, id: NodeId, now: f64, event: RunEvent) {
         let ends_thread = matches!(&event, RunEvent::Raised(_, exception) if exception.ends_thread);
-        self.note(id, now, event);
+        self.record(id, now, event);
         if ends_thread {
-            self.history.thread_ended.insert(id, self.counts.at);
+            self.history.thread_died_at.insert(id, self.counters.last_event_at);
         }
     }
 }

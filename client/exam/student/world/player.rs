@@ -9,23 +9,23 @@ use raft_lab::text::cut;
 
 use super::claims::CallClaim;
 use super::connections::MessageKind;
-use super::version::version;
+use super::version::file_version;
 use super::{Halt, World};
-use crate::exam::stories::STUDENT;
-use crate::exam::student::ALL;
-use crate::exam::student::page_writer::verdict;
+use crate::exam::stories::STUDENT_STORIES;
+use crate::exam::student::ALL_NODES;
+use crate::exam::student::page_writer::verdict_json;
 use crate::exam::student::processes::Python;
-use crate::exam::student::rules::BrokenRule;
+use crate::exam::student::rules::Violation;
 use crate::page::line::TapeLine;
-use crate::page::play::{self, Player, claimed, told};
+use crate::page::play::{self, Player, claim_line, story_line};
 use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
 /// Judging a claim by this many lines counts as one turn of a process.
-const LINES: usize = 100;
+const LINES_PER_TURN: usize = 100;
 /// The longest message that is shown.
-const SHOWN_CHARS: usize = 160;
+const MAX_SHOWN_CHARS: usize = 160;
 
 /// What the story has done so far.
 #[derive(Default)]
@@ -37,38 +37,38 @@ pub struct Run {
     /// The claims that do not hold: the number of the story's line, and why.
     pub failed_claims: Vec<(usize, String)>,
     /// The broken rules, each also as the page shows it.
-    broken_rules: Vec<(BrokenRule, Json)>,
+    broken_rules: Vec<(Violation, Json)>,
     /// Why the story cannot go on.
-    pub wrong: Option<String>,
-    /// Nothing counts, see [`Halt::Void`].
-    void: bool,
+    pub error: Option<String>,
+    /// Nothing counts, see [`Halt::InvalidRun`].
+    is_invalid: bool,
 }
 
 impl Run {
-    pub fn broken_rules(&self) -> &[(BrokenRule, Json)] {
-        if self.void { &[] } else { &self.broken_rules }
+    pub fn broken_rules(&self) -> &[(Violation, Json)] {
+        if self.is_invalid { &[] } else { &self.broken_rules }
     }
 }
 
 /// Plays stories with the held nodes of one file.
 pub struct StudentPlayer {
     world: World,
-    /// The version of the file with which the story began, see [`version`].
+    /// The version of the file with which the story began, see [`file_version`].
     version: String,
     /// The lines of the story that were carried out.
-    done: Vec<String>,
+    executed: Vec<String>,
     pub run: Run,
 }
 
 impl StudentPlayer {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<StudentPlayer, Failure> {
         let world = World::new(python, file)?;
-        let (version, done, run) = (String::new(), Vec::new(), Run::default());
-        Ok(StudentPlayer { world, version, done, run })
+        let (version, executed, run) = (String::new(), Vec::new(), Run::default());
+        Ok(StudentPlayer { world, version, executed, run })
     }
 
     /// Plays another file from now on.
-    pub fn open(&mut self, file: PathBuf) {
+    pub fn set_file(&mut self, file: PathBuf) {
         self.world.file = file;
     }
 
@@ -78,101 +78,101 @@ impl StudentPlayer {
         &mut self.world
     }
 
-    fn name(&self) -> String {
+    fn file_name(&self) -> String {
         self.world.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
     /// Plays the story. If it continues the last one, only the new lines are carried out.
-    pub fn tell(&mut self, text: &str) {
+    pub fn run_story(&mut self, text: &str) {
         let Story { lines, wrong } = read_story::<CallClaim>(text);
-        let version = version(&self.world.file);
-        let is_same = self.done.len() <= lines.len()
-            && self.done.iter().zip(&lines).all(|(done, line)| *done == line.words)
+        let version = file_version(&self.world.file);
+        let is_continuation = self.executed.len() <= lines.len()
+            && self.executed.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
             && version == self.version;
         // A wrong line may have been carried out in part.
-        if !is_same || self.run.wrong.is_some() {
+        if !is_continuation || self.run.error.is_some() {
             self.world.clear();
             (self.version, self.run) = (version, Run::default());
-            self.done.clear();
+            self.executed.clear();
         }
-        let done = self.done.len();
-        for (step, line) in (done + 1..).zip(&lines[done..]) {
+        let executed = self.executed.len();
+        for (step, line) in (executed + 1..).zip(&lines[executed..]) {
             if let Err(halt) = self.step(step, line) {
-                self.run.wrong = Some(match halt {
-                    Halt::Wrong(why) => line.wrong(&why),
-                    Halt::Void(why) => {
-                        self.run.void = true;
+                self.run.error = Some(match halt {
+                    Halt::InvalidLine(reason) => line.error_message(&reason),
+                    Halt::InvalidRun(reason) => {
+                        self.run.is_invalid = true;
                         // A node may be in an endless loop.
                         self.world.clear();
-                        why
+                        reason
                     }
                 });
                 return;
             }
-            self.done.push(line.words.clone());
+            self.executed.push(line.words.clone());
         }
-        self.run.wrong = wrong;
+        self.run.error = wrong;
     }
 
     fn step(&mut self, step: usize, line: &Line<CallClaim>) -> Result<(), Halt> {
-        let at = self.world.page_writer.latest;
+        let at = self.world.page_writer.last_line_time;
         if let Instruction::Claim(claim) = &line.says {
-            self.world.work(self.run.lines.len() / LINES)?;
+            self.world.charge_turns(self.run.lines.len() / LINES_PER_TURN)?;
             let (raw, lines) = (|at: usize| self.run.lines[at].1.text(), self.run.lines.iter());
-            let finding = claim.judge_memory(&mut self.world)?;
+            let finding = claim.check_memory(&mut self.world)?;
             let finding =
-                finding.unwrap_or_else(|| claim.judge(lines.map(|(_, line)| line.text()), &self.world.leaders()));
-            self.run.failed_claims.extend(finding.why(raw).map(|why| (step, line.wrong(&why))));
-            let claim = claimed(at, &line.words, &finding, raw);
+                finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
+            self.run.failed_claims.extend(finding.why(raw).map(|reason| (step, line.error_message(&reason))));
+            let claim = claim_line(at, &line.words, &finding, raw);
             self.run.lines.push((step, claim));
             return Ok(());
         }
-        self.run.lines.push((step, told(at, &line.words)));
-        let result = self.world.carry_out(&line.says);
-        if let Err(Halt::Wrong(why)) = result {
+        self.run.lines.push((step, story_line(at, &line.words)));
+        let result = self.world.execute(&line.says);
+        if let Err(Halt::InvalidLine(reason)) = result {
             self.run.lines.pop();
-            return Err(Halt::Wrong(why));
+            return Err(Halt::InvalidLine(reason));
         }
-        self.take(step);
+        self.collect_events(step);
         if matches!(line.says, Instruction::Lab { .. })
             && result.is_ok()
-            && let Some(why) = self.world.is_over()
+            && let Some(reason) = self.world.exit_reason()
         {
-            return Err(Halt::Void(format!("{} does not start: {why}", self.name())));
+            return Err(Halt::InvalidRun(format!("{} does not start: {reason}", self.file_name())));
         }
         result
     }
 
     /// Adds what has happened to the run, and judges it.
-    fn take(&mut self, step: usize) {
+    fn collect_events(&mut self, step: usize) {
         let (world, run) = (&mut self.world, &mut self.run);
-        ALL.into_iter().for_each(|node| world.prints_rest(node));
-        run.lines.extend(world.page_writer.lines(&mut world.history).into_iter().map(|line| (step, line)));
-        for broken in world.history.judge_story() {
-            if run.broken_rules.iter().all(|(known, _)| known.what != broken.what) {
-                let data = world.page_writer.broken(&broken);
+        ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
+        run.lines.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
+        for broken in world.history.check_story() {
+            if run.broken_rules.iter().all(|(known, _)| known.message != broken.message) {
+                let data = world.page_writer.violation_json(&broken);
                 run.broken_rules.push((broken, data));
             }
         }
-        run.message_log.record(step, &world.under_way, |message| {
-            let text = world.history.call(message.call).map_or(String::new(), |call| match message.kind {
-                MessageKind::Answer { .. } => format!("{} = {}", call.asks(), call.answer_text()),
-                _ => call.asks(),
+        run.message_log.record(step, &world.in_flight, |message| {
+            let text = world.history.call_mut(message.call).map_or(String::new(), |call| match message.kind {
+                MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
+                _ => call.request_text(),
             });
-            cut(&text, SHOWN_CHARS)
+            cut(&text, MAX_SHOWN_CHARS)
         });
     }
 
     /// The messages that are under way now, each as a line.
-    pub fn waiting(&self) -> impl Iterator<Item = String> {
-        let there = self.run.message_log.messages.iter().filter(|message| message.gone.is_none());
-        there.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
+    pub fn in_flight_lines(&self) -> impl Iterator<Item = String> {
+        let in_flight = self.run.message_log.messages.iter().filter(|message| message.gone.is_none());
+        in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
     }
 }
 
 impl Player for StudentPlayer {
     fn stories(&self) -> [&'static [stories::NamedStory]; 2] {
-        [STUDENT, &[]]
+        [STUDENT_STORIES, &[]]
     }
 
     fn describe(&self, command: &CommandHelp) -> Option<&'static str> {
@@ -180,24 +180,24 @@ impl Player for StudentPlayer {
     }
 
     fn play(&mut self, story: &str) -> Json {
-        self.tell(story);
+        self.run_story(story);
         let run = &self.run;
         let broken = run.broken_rules().iter().map(|(_, data)| data.clone()).collect();
         let remark = match run.failed_claims.is_empty() {
-            true => self.world.history.remark(),
+            true => self.world.history.warnings(),
             false => "a claim of the story does not hold".to_string(),
         };
-        let verdict = if run.void { Json::Null } else { verdict(broken, &remark) };
+        let verdict = if run.is_invalid { Json::Null } else { verdict_json(broken, &remark) };
         let lines = run.lines.iter().map(|(step, line)| (*step, line));
-        let mut answer = play::answer(story, lines, &run.message_log.messages, (verdict, None, run.wrong.clone()));
-        if let Json::Object(members) = &mut answer {
-            let own = members! { version: &*self.version, void: run.void };
-            members.extend(own.into_iter().map(|(name, value)| (name.to_string(), value)));
+        let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
+        if let Json::Object(members) = &mut response {
+            let extra = members! { version: &*self.version, void: run.is_invalid };
+            members.extend(extra.into_iter().map(|(name, value)| (name.to_string(), value)));
         }
-        answer
+        response
     }
 
     fn file(&self) -> Option<(String, String)> {
-        Some((self.name(), version(&self.world.file)))
+        Some((self.file_name(), file_version(&self.world.file)))
     }
 }

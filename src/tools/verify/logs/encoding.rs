@@ -3,7 +3,7 @@
 use crate::text::utf16::ByteOrder;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FileKind {
     Utf8,
     /// Written by `>` in Windows PowerShell.
     Utf16(ByteOrder),
@@ -12,7 +12,7 @@ pub enum Kind {
 }
 
 /// The signatures of common formats that are not log output.
-const OTHERS: [(&[u8], &str); 11] = [
+const MAGIC_NUMBERS: [(&[u8], &str); 11] = [
     (b"\x1f\x8b", "compressed by gzip: unpack it first (gunzip)"),
     (b"\x28\xb5\x2f\xfd", "compressed by zstd: unpack it first (unzstd)"),
     (b"\xfd7zXZ", "compressed by xz: unpack it first (unxz)"),
@@ -26,14 +26,14 @@ const OTHERS: [(&[u8], &str); 11] = [
     (b"\x7fELF", "an executable: pass its log output instead"),
 ];
 
-pub fn kind(head: &[u8]) -> Kind {
-    if let Some((_, what)) = OTHERS.iter().find(|(magic, _)| head.starts_with(magic)) {
-        return Kind::Other(what);
+pub fn detect(head: &[u8]) -> FileKind {
+    if let Some((_, what)) = MAGIC_NUMBERS.iter().find(|(magic, _)| head.starts_with(magic)) {
+        return FileKind::Other(what);
     }
     match head {
         // UTF-16 without a byte order mark: each ASCII character has one zero byte.
-        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => Kind::Utf16(ByteOrder::Little),
-        [0, first, 0, second, ..] if *first > 0 && *second > 0 => Kind::Utf16(ByteOrder::Big),
-        _ => ByteOrder::of(head).map_or(Kind::Utf8, Kind::Utf16),
+        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => FileKind::Utf16(ByteOrder::Little),
+        [0, first, 0, second, ..] if *first > 0 && *second > 0 => FileKind::Utf16(ByteOrder::Big),
+        _ => ByteOrder::of(head).map_or(FileKind::Utf8, FileKind::Utf16),
     }
 }

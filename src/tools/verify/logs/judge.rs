@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::run::Logs;
-use super::turn::LogLine;
+use super::merged::Logs;
+use super::ordering::LogLine;
 use crate::event::{Event, Fact};
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::{Property, Violation};
@@ -56,24 +56,24 @@ impl Judgement {
 
 /// Audit results per property: the first violation with the number of further ones, and the number of checks.
 #[derive(Default)]
-struct Found {
+struct Findings {
     violations: BTreeMap<Property, (Violation, usize)>,
-    judged: BTreeMap<Property, u64>,
+    check_counts: BTreeMap<Property, u64>,
 }
 
 /// Checks all properties. Only lines with a valid mark can prove a violation; one that depends on other lines is
 /// [`Verdict::Unjudged`].
 pub fn judge(logs: &Logs) -> Judgement {
-    let all_sure = logs.lines.iter().all(|line| line.is_sure);
-    let sure = audit(logs.lines.iter().filter(|line| line.is_sure));
-    let mut all = if all_sure { Found::default() } else { audit(logs.lines.iter()) };
-    let judged = if all_sure { &sure.judged } else { &all.judged };
-    let mut violations = sure.violations;
-    let number = |event: &Arc<Event>| logs.lines.iter().position(|line| Arc::ptr_eq(&line.event, event));
+    let all_verified = logs.lines.iter().all(|line| line.is_sure);
+    let verified = audit(logs.lines.iter().filter(|line| line.is_sure));
+    let mut all = if all_verified { Findings::default() } else { audit(logs.lines.iter()) };
+    let check_counts = if all_verified { &verified.check_counts } else { &all.check_counts };
+    let mut violations = verified.violations;
+    let index_of = |event: &Arc<Event>| logs.lines.iter().position(|line| Arc::ptr_eq(&line.event, event));
     let broken = |(Violation { earlier, event, why, .. }, more): (Violation, usize)| Broken {
         why,
-        line: number(&event).unwrap_or(0),
-        earlier: earlier.as_ref().and_then(number),
+        line: index_of(&event).unwrap_or(0),
+        earlier: earlier.as_ref().and_then(index_of),
         more,
     };
     let mut verdict = |property: &Property| {
@@ -83,18 +83,18 @@ pub fn judge(logs: &Logs) -> Judgement {
         if let Some(found) = all.violations.remove(property) {
             return Verdict::Unjudged(broken(found));
         }
-        judged.get(property).filter(|times| **times > 0).map_or(Verdict::NotSeen, |times| Verdict::Holds(*times))
+        check_counts.get(property).filter(|times| **times > 0).map_or(Verdict::NotSeen, |times| Verdict::Holds(*times))
     };
     Judgement { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
 }
 
 /// Audits each cluster separately, since only lines from the same cluster can contradict each other.
-fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Found {
+fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     let mut audits: BTreeMap<usize, Audit> = BTreeMap::new();
-    let mut found = Found::default();
-    let mut keep = |violations: Vec<Violation>| {
+    let mut findings = Findings::default();
+    let mut record = |violations: Vec<Violation>| {
         for violation in violations {
-            found.violations.entry(violation.property).and_modify(|(_, more)| *more += 1).or_insert((violation, 0));
+            findings.violations.entry(violation.property).and_modify(|(_, more)| *more += 1).or_insert((violation, 0));
         }
     };
     for line in lines {
@@ -104,15 +104,15 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Found {
         } else if line.after_hole {
             audit.missed(line.event.node);
         }
-        keep(audit.observe(&line.event));
+        record(audit.observe(&line.event));
     }
     for audit in audits.values_mut() {
-        keep(audit.finish());
+        record(audit.finish());
     }
     for (property, audit) in
         Property::ALL.into_iter().flat_map(|property| audits.values().map(move |audit| (property, audit)))
     {
-        *found.judged.entry(property).or_default() += audit.judged(property);
+        *findings.check_counts.entry(property).or_default() += audit.judged(property);
     }
-    found
+    findings
 }

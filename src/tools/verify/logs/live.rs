@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::item::Marked;
+use super::clusters::Clusters;
 use super::judge::{Judgement, Verdict};
-use super::processes::FEW;
-use super::runs::Clusters;
+use super::parsed::MarkInfo;
+use super::processes::MIN_LINES_WITHOUT_START;
 use crate::event::mark::{Life, Mark};
 use crate::event::{Event, Fact};
 use crate::tools::verify::audit::Audit;
@@ -21,32 +21,32 @@ pub struct LiveJudge {
     /// The number of lines that `audit` has observed.
     lines: usize,
     /// In a long run, each new line is compared with between `window` and `2 * window` earlier lines.
-    most: usize,
+    window: usize,
     /// Replaces `audit` after `2 * window` lines, which bounds memory use.
-    next: Audit,
+    next_audit: Audit,
     clusters: Clusters,
     /// The current process of each node.
-    running: BTreeMap<NodeId, Running>,
-    ended: BTreeSet<(NodeId, Life)>,
-    in_doubt: bool,
+    running: BTreeMap<NodeId, RunningProcess>,
+    exited: BTreeSet<(NodeId, Life)>,
+    needs_full_check: bool,
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningProcess {
     life: Life,
     /// The process's index in [`Clusters`].
     process: usize,
     /// The sequence number of the last line.
-    last: u64,
+    last_number: u64,
     /// The number of lines received.
     lines: usize,
     /// Whether the START line or [`MIN_LINES_WITHOUT_START`] lines have arrived, which rules out altered marks.
-    is_sure: bool,
+    is_confirmed: bool,
 }
 
 impl LiveJudge {
-    pub fn new(most: usize) -> LiveJudge {
-        LiveJudge { most, ..LiveJudge::default() }
+    pub fn new(window: usize) -> LiveJudge {
+        LiveJudge { window, ..LiveJudge::default() }
     }
 
     /// Returns the number of lines that the verdict covers.
@@ -56,60 +56,60 @@ impl LiveJudge {
 
     /// Checks the next line, given as its text (including the mark) and the parsed event.
     pub fn take(&mut self, text: &str, event: &Arc<Event>) {
-        let mark = Mark::split(text).map(|(text, mark)| Marked::new(text, mark));
-        self.in_doubt |= !mark.is_some_and(|mark| self.follows(mark, event));
-        if self.in_doubt {
-            (self.audit, self.next) = Default::default();
+        let mark = Mark::split(text).map(|(text, mark)| MarkInfo::new(text, mark));
+        self.needs_full_check |= !mark.is_some_and(|mark| self.advance_process(mark, event));
+        if self.needs_full_check {
+            (self.audit, self.next_audit) = Default::default();
             return;
         }
-        self.in_doubt = !self.audit.observe(event).is_empty();
+        self.needs_full_check = !self.audit.observe(event).is_empty();
         self.lines += 1;
-        if self.lines > self.most {
-            self.next.observe(event);
+        if self.lines > self.window {
+            self.next_audit.observe(event);
         }
-        if self.lines == 2 * self.most {
-            (self.audit, self.lines) = (std::mem::take(&mut self.next), self.most);
+        if self.lines == 2 * self.window {
+            (self.audit, self.lines) = (std::mem::take(&mut self.next_audit), self.window);
         }
     }
 
     /// Updates the node's current process. Returns `false` unless the line continues that process or begins a new one.
-    fn follows(&mut self, mark: Marked, event: &Event) -> bool {
+    fn advance_process(&mut self, mark: MarkInfo, event: &Event) -> bool {
         let node = event.node;
-        if let Some(Running { life, is_sure, .. }) = self.running.get(&node)
+        if let Some(RunningProcess { life, is_confirmed: is_sure, .. }) = self.running.get(&node)
             && *life != mark.life
         {
             if !is_sure {
                 return false;
             }
-            self.ended.insert((node, *life));
+            self.exited.insert((node, *life));
             self.running.remove(&node);
         }
         let is_new = !self.running.contains_key(&node);
         let running = self.running.entry(node).or_insert_with(|| {
             let process = self.clusters.add_process();
-            Running { life: mark.life, process, last: 0, lines: 0, is_sure: mark.starts }
+            RunningProcess { life: mark.life, process, last_number: 0, lines: 0, is_confirmed: mark.is_start }
         });
-        if mark.number <= running.last || self.ended.contains(&(node, mark.life)) {
+        if mark.number <= running.last_number || self.exited.contains(&(node, mark.life)) {
             return false;
         }
-        for audit in [&mut self.audit, &mut self.next] {
+        for audit in [&mut self.audit, &mut self.next_audit] {
             if is_new && !matches!(event.fact, Fact::Start { .. }) {
                 audit.end_process(node);
-            } else if mark.number > running.last + 1 {
+            } else if mark.number > running.last_number + 1 {
                 audit.missed(node);
             }
         }
-        running.last = mark.number;
+        running.last_number = mark.number;
         running.lines += 1;
-        running.is_sure |= running.lines >= FEW;
+        running.is_confirmed |= running.lines >= MIN_LINES_WITHOUT_START;
         self.clusters.observe(running.process, event);
         true
     }
 
     /// Returns the verdicts so far if all properties hold, or `None` if the complete output must be checked.
     pub fn judgement(&mut self) -> Option<Judgement> {
-        let is_plain = !self.in_doubt && self.running.values().all(|running| running.is_sure);
-        if !is_plain || !self.clusters.are_one() || !self.audit.finish().is_empty() {
+        let is_conclusive = !self.needs_full_check && self.running.values().all(|running| running.is_confirmed);
+        if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
             return None;
         }
         let verdict = |property| match self.audit.judged(property) {
@@ -128,7 +128,7 @@ mod tests {
     use crate::tools::verify::logs::strip::strip;
     use crate::tools::verify::logs::{LogReader, judge};
 
-    const HONEST: [&str; 6] = [
+    const CORRECT_LOGS: [&str; 6] = [
         include_str!("../../../../tests/nodes/logs/lab.log"),
         include_str!("../../../../tests/nodes/logs/loopback.log"),
         include_str!("../../../../tests/nodes/logs/five-nodes.log"),
@@ -136,7 +136,7 @@ mod tests {
         include_str!("../../../../tests/nodes/logs/readmitted.log"),
         include_str!("../../../../tests/nodes/logs/old-disk-put-back.log"),
     ];
-    const WRONG: [&str; 5] = [
+    const FAULTY_LOGS: [&str; 5] = [
         include_str!("../../../../client/wrong/forgotten-vote.log"),
         include_str!("../../../../client/wrong/lost-entry.log"),
         include_str!("../../../../client/wrong/minority-leader.log"),
@@ -151,52 +151,55 @@ mod tests {
     }
 
     /// Delays the lines of one random node, preserving each node's own order.
-    fn late(lines: &[(String, Arc<Event>)], random: &mut Random) -> Vec<(String, Arc<Event>)> {
-        let (node, by) = (NodeId(1 + random.below(3)), random.below(40) as usize);
+    fn delay_one_node(lines: &[(String, Arc<Event>)], random: &mut Random) -> Vec<(String, Arc<Event>)> {
+        let (node, delay) = (NodeId(1 + random.below(3)), random.below(40) as usize);
         let mut numbered: Vec<_> = lines.iter().cloned().enumerate().collect();
-        numbered.sort_by_key(|(number, (_, event))| if event.node == node { number + by } else { *number });
+        numbered.sort_by_key(|(number, (_, event))| if event.node == node { number + delay } else { *number });
         numbered.into_iter().map(|(_, line)| line).collect()
     }
 
     /// For any contiguous slice of a log, a live verdict must equal that of [`judge`].
     #[test]
-    fn it_says_what_the_judge_of_the_whole_log_says() {
-        let (mut alone, mut honest) = (0, 0);
+    fn live_verdict_matches_full_check() {
+        let (mut conclusive, mut correct_runs) = (0, 0);
         for seed in 0..cases(60) {
             let random = &mut Random::from_seed(seed);
-            let is_honest = random.below(2) == 0;
-            let logs = if is_honest { &HONEST[..] } else { &WRONG };
+            let is_correct = random.below(2) == 0;
+            let logs = if is_correct { &CORRECT_LOGS[..] } else { &FAULTY_LOGS };
             let log = read(logs[random.below(logs.len() as u64) as usize]);
-            let (is_late, is_whole) = (random.below(4) == 0, random.below(4) > 0);
-            let lines = if is_late { late(&log, random) } else { log };
-            let first = if is_whole { 0 } else { random.below(lines.len() as u64) as usize };
+            let (is_delayed, is_from_start) = (random.below(4) == 0, random.below(4) > 0);
+            let lines = if is_delayed { delay_one_node(&log, random) } else { log };
+            let first = if is_from_start { 0 } else { random.below(lines.len() as u64) as usize };
             let end = first + 1 + random.below((lines.len() - first) as u64) as usize;
-            let (mut live, mut whole) = (LiveJudge::new(usize::MAX / 2), LogReader::new());
+            let (mut live, mut full) = (LiveJudge::new(usize::MAX / 2), LogReader::new());
             lines[first..end].iter().for_each(|(text, event)| live.take(text, event));
             let text: String = lines[first..end].iter().map(|(text, _)| format!("{text}\n")).collect();
-            whole.read("log", text.as_bytes()).unwrap();
+            full.read("log", text.as_bytes()).unwrap();
             let judgement = live.judgement();
             if let Some(judgement) = &judgement {
-                let whole = judge(&whole.finish());
-                assert_eq!(judgement.verdicts, whole.verdicts, "seed {seed}: lines {first} to {end}");
+                let full = judge(&full.finish());
+                assert_eq!(judgement.verdicts, full.verdicts, "seed {seed}: lines {first} to {end}");
             }
             // A new disk cannot be assigned to the cluster until it has connected to a peer.
-            if is_honest && is_whole && !is_late && end > 40 {
-                honest += 1;
-                alone += usize::from(judgement.is_some());
+            if is_correct && is_from_start && !is_delayed && end > 40 {
+                correct_runs += 1;
+                conclusive += usize::from(judgement.is_some());
             }
         }
-        assert!(honest > 10 && alone * 10 > honest * 9, "it has judged {alone} of {honest} honest runs alone");
+        assert!(
+            correct_runs > 10 && conclusive * 10 > correct_runs * 9,
+            "it has judged {conclusive} of {correct_runs} honest runs alone"
+        );
     }
 
     /// Discarding old lines must not cause false violations.
     #[test]
-    fn a_long_run_needs_no_more_memory() {
-        for log in HONEST {
+    fn memory_is_bounded_in_long_runs() {
+        for log in CORRECT_LOGS {
             let mut live = LiveJudge::new(50);
             for (text, event) in read(log) {
                 live.take(&text, &event);
-                assert!(live.lines() < 100 && !live.in_doubt, "{text}");
+                assert!(live.lines() < 100 && !live.needs_full_check, "{text}");
             }
             assert!(live.judgement().is_some());
         }

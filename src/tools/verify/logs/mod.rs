@@ -5,22 +5,22 @@
 //! process and sequence number. Missing lines can therefore be detected, and the order in the file does not matter.
 //! Prefixes and colours are stripped. Duplicates and output from other programs are counted and skipped.
 
+mod clusters;
 mod encoding;
-mod item;
 mod judge;
 mod live;
+mod merged;
+mod ordering;
+mod parsed;
 mod processes;
 mod reader;
-mod run;
-mod runs;
 mod strip;
 #[cfg(test)]
 mod tests;
-mod turn;
 
-pub use item::{FilePlace, Hole};
 pub use judge::{Broken, Judgement, Verdict, judge};
 pub use live::LiveJudge;
+pub use merged::Logs;
+pub use ordering::LogLine;
+pub use parsed::{FilePlace, Hole};
 pub use reader::{LogReader, MAX_LINES, Unreadable};
-pub use run::Logs;
-pub use turn::LogLine;

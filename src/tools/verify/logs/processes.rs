@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::item::{FilePlace, Hole, Marked, Reading};
+use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
 use crate::event::mark::Life;
 use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId, Term};
 
 /// The number of lines needed to accept a process whose START line is missing. The mark of an altered line decodes to a
 /// random process, which is very unlikely to have a second line.
-pub const FEW: usize = 8;
+pub const MIN_LINES_WITHOUT_START: usize = 8;
 
 /// One line of a process's output.
-pub struct Said {
+pub struct ProcessLine {
     pub place: FilePlace,
     pub event: Event,
     /// Whether the mark is valid.
@@ -26,7 +26,7 @@ pub struct Said {
 pub struct ProcessLines {
     pub node: NodeId,
     pub is_marked: bool,
-    pub lines: Vec<Said>,
+    pub lines: Vec<ProcessLine>,
 }
 
 impl ProcessLines {
@@ -40,22 +40,22 @@ impl ProcessLines {
 
     /// Returns the terms of the first and last lines. The next process on this disk cannot start at a lower term.
     pub fn terms(&self) -> (Term, Term) {
-        let term = |line: Option<&Said>| line.map_or(0, |line| line.event.term);
+        let term = |line: Option<&ProcessLine>| line.map_or(0, |line| line.event.term);
         (term(self.lines.first()), term(self.lines.last()))
     }
 }
 
 /// Where a parsed line goes in the result.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Placement {
     /// A duplicate or an incorrect parse.
     Dropped,
-    Doubtful,
-    Line(At),
+    Unverified,
+    Placed(Position),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct At {
+struct Position {
     process: usize,
     /// The line's sequence number, or that of the preceding line if `is_guess` is set.
     number: u64,
@@ -63,132 +63,137 @@ struct At {
 }
 
 /// Groups `items` by process. Also returns the holes and the number of duplicates.
-pub fn of(items: Vec<Reading>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
-    let (mut fates, marked, repeated) = statements(&items);
-    keep_one_reading(&items, &mut fates);
-    place_doubtful(&items, &mut fates, marked);
-    let mut lines: BTreeMap<usize, Vec<(At, Reading)>> = BTreeMap::new();
-    for (fate, item) in fates.into_iter().zip(items) {
-        if let Fate::Line(at) = fate {
+pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
+    let (mut placements, marked_count, repeated) = place_verified(&items);
+    keep_one_parse(&items, &mut placements);
+    place_unverified(&items, &mut placements, marked_count);
+    let mut lines: BTreeMap<usize, Vec<(Position, ParsedLine)>> = BTreeMap::new();
+    for (placement, item) in placements.into_iter().zip(items) {
+        if let Placement::Placed(at) = placement {
             lines.entry(at.process).or_default().push((at, item));
         }
     }
     let mut holes = Vec::new();
-    let process = |(number, lines)| process(lines, number < marked, &mut holes);
+    let process = |(number, lines)| process(lines, number < marked_count, &mut holes);
     (lines.into_iter().map(process).collect(), holes, repeated)
 }
 
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
 /// numbers of processes and duplicates.
-fn statements(items: &[Reading]) -> (Vec<Fate>, usize, usize) {
-    let mut marked: HashMap<(NodeId, Life), Vec<(Marked, usize)>> = HashMap::new();
+fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
+    let mut marked: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (number, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
             marked.entry((item.node, mark.life)).or_default().push((mark, number));
         }
     }
-    let mut processes: Vec<Vec<(Marked, usize)>> = marked.into_values().collect();
+    let mut processes: Vec<Vec<(MarkInfo, usize)>> = marked.into_values().collect();
     processes.iter_mut().for_each(|lines| lines.sort_by_key(|(mark, item)| (mark.number, *item)));
     processes.sort_by_key(|lines| lines.iter().map(|(_, item)| *item).min());
-    let all = processes.len();
-    processes.retain(|lines| lines[0].0.starts || lines.chunk_by(same_number).count() >= FEW);
+    let candidate_count = processes.len();
+    processes.retain(|lines| lines[0].0.is_start || lines.chunk_by(same_number).count() >= MIN_LINES_WITHOUT_START);
     // An altered line may decode to a real process by chance. Its sequence number then either has no neighbours or
     // collides with that of another line.
-    let changed = processes.len() < all;
-    let (mut fates, mut repeated) = (vec![Fate::Doubtful; items.len()], 0);
+    let has_altered_lines = processes.len() < candidate_count;
+    let (mut placements, mut repeated) = (vec![Placement::Unverified; items.len()], 0);
     for (process, lines) in processes.iter().enumerate() {
-        let numbers: Vec<&[(Marked, usize)]> = lines.chunk_by(same_number).collect();
+        let numbers: Vec<&[(MarkInfo, usize)]> = lines.chunk_by(same_number).collect();
         for (place, copies) in numbers.iter().enumerate() {
             let (mark, first) = copies[0];
-            let follows = |place: usize, number| numbers.get(place).is_some_and(|lines| lines[0].0.number == number);
-            let alone = !mark.starts
-                && !follows(place.wrapping_sub(1), mark.number - 1)
-                && !follows(place + 1, mark.number + 1);
-            if (changed && alone) || copies.iter().any(|(_, copy)| items[*copy].event != items[first].event) {
+            let has_number = |place: usize, number| numbers.get(place).is_some_and(|lines| lines[0].0.number == number);
+            let is_isolated = !mark.is_start
+                && !has_number(place.wrapping_sub(1), mark.number - 1)
+                && !has_number(place + 1, mark.number + 1);
+            if (has_altered_lines && is_isolated)
+                || copies.iter().any(|(_, copy)| items[*copy].event != items[first].event)
+            {
                 continue;
             }
-            copies.iter().for_each(|(_, copy)| fates[*copy] = Fate::Dropped);
-            fates[first] = Fate::Line(At { process, number: mark.number, is_guess: false });
+            copies.iter().for_each(|(_, copy)| placements[*copy] = Placement::Dropped);
+            placements[first] = Placement::Placed(Position { process, number: mark.number, is_guess: false });
             repeated += copies.len() - 1;
         }
     }
-    (fates, processes.len(), repeated)
+    (placements, processes.len(), repeated)
 }
 
-fn same_number((one, _): &(Marked, usize), (other, _): &(Marked, usize)) -> bool {
+fn same_number((one, _): &(MarkInfo, usize), (other, _): &(MarkInfo, usize)) -> bool {
     one.number == other.number
 }
 
 /// Keeps one parse of each line: the one with a valid mark, or else the first.
-fn keep_one_reading(items: &[Reading], fates: &mut [Fate]) {
+fn keep_one_parse(items: &[ParsedLine], placements: &mut [Placement]) {
     let mut first = 0;
     for end in 1..=items.len() {
         if items.get(end).is_some_and(|item| item.place == items[first].place && item.mark.is_some()) {
             continue;
         }
-        let readings = &mut fates[first..end];
-        let right = readings.iter().position(|fate| *fate != Fate::Doubtful).unwrap_or(0);
-        (0..).zip(readings).filter(|(number, _)| *number != right).for_each(|(_, fate)| *fate = Fate::Dropped);
+        let parses = &mut placements[first..end];
+        let best = parses.iter().position(|placement| *placement != Placement::Unverified).unwrap_or(0);
+        (0..)
+            .zip(parses)
+            .filter(|(number, _)| *number != best)
+            .for_each(|(_, placement)| *placement = Placement::Dropped);
         first = end;
     }
 }
 
 /// Places each unverified line after the same node's preceding line in the file. An unmarked START line, as written by
 /// older releases, begins a new process.
-fn place_doubtful(items: &[Reading], fates: &mut [Fate], marked: usize) {
-    let mut last: HashMap<NodeId, (usize, At)> = HashMap::new();
-    let mut next = marked;
-    for (item, fate) in items.iter().zip(fates) {
+fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_count: usize) {
+    let mut last: HashMap<NodeId, (usize, Position)> = HashMap::new();
+    let mut next = marked_count;
+    for (item, placement) in items.iter().zip(placements) {
         let file = item.place.file;
-        let before = last.get(&item.node).filter(|(known, at)| *known == file || at.process >= marked);
-        let starts =
+        let before = last.get(&item.node).filter(|(known, at)| *known == file || at.process >= marked_count);
+        let is_start =
             item.mark.is_none() && item.event.as_ref().is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
-        let at = match (*fate, before) {
-            (Fate::Dropped, _) => continue,
-            (Fate::Line(at), _) => at,
-            (Fate::Doubtful, Some((_, at))) if !starts => At { is_guess: true, ..*at },
-            (Fate::Doubtful, _) => {
+        let at = match (*placement, before) {
+            (Placement::Dropped, _) => continue,
+            (Placement::Placed(at), _) => at,
+            (Placement::Unverified, Some((_, at))) if !is_start => Position { is_guess: true, ..*at },
+            (Placement::Unverified, _) => {
                 next += 1;
-                At { process: next - 1, number: 0, is_guess: true }
+                Position { process: next - 1, number: 0, is_guess: true }
             }
         };
-        *fate = Fate::Line(at);
+        *placement = Placement::Placed(at);
         last.insert(item.node, (file, at));
     }
 }
 
 /// Sorts the lines of one process, and appends any missing or damaged ones to `holes`.
-fn process(mut lines: Vec<(At, Reading)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
+fn process(mut lines: Vec<(Position, ParsedLine)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
     lines.sort_by_key(|(at, _)| *at);
     let node = lines[0].1.node;
     let mut process = ProcessLines { node, is_marked, lines: Vec::with_capacity(lines.len()) };
     // The sequence number of the last verified line, and the number of unverified lines since then.
-    let (mut before, mut doubtful) = (0, 0);
-    let mut unread = false;
+    let (mut last_verified, mut unverified) = (0, 0);
+    let mut prev_unparsable = false;
     let end = lines.len();
-    for (count, (at, Reading { place, event, mark, .. })) in lines.into_iter().enumerate() {
+    for (count, (at, ParsedLine { place, event, mark, .. })) in lines.into_iter().enumerate() {
         let is_sure = !at.is_guess;
-        let mut after_hole = std::mem::take(&mut unread);
+        let mut after_hole = std::mem::take(&mut prev_unparsable);
         if is_sure {
-            after_hole = at.number != before + 1;
-            if at.number > before + 1 + doubtful {
-                holes.push(Hole::Missing { node, first: before + 1, last: at.number - 1, place });
+            after_hole = at.number != last_verified + 1;
+            if at.number > last_verified + 1 + unverified {
+                holes.push(Hole::Missing { node, first: last_verified + 1, last: at.number - 1, place });
             }
-            (before, doubtful) = (at.number, 0);
+            (last_verified, unverified) = (at.number, 0);
         } else if mark.is_none() && count + 1 == end && (is_marked || event.is_none()) {
             // The last line is truncated: the process was killed or is still running.
             holes.push(Hole::CutOff { node, place });
             continue;
         } else if is_marked || event.is_none() {
             holes.push(Hole::Changed { node, place });
-            doubtful += 1;
+            unverified += 1;
         } else if process.lines.is_empty() && !matches!(event, Some(Event { fact: Fact::Start { .. }, .. })) {
             holes.push(Hole::StartsLate { node, place });
             after_hole = true;
         }
         match event {
-            Some(event) => process.lines.push(Said { place, event, is_sure, after_hole }),
-            None => unread = true,
+            Some(event) => process.lines.push(ProcessLine { place, event, is_sure, after_hole }),
+            None => prev_unparsable = true,
         }
     }
     process

@@ -5,11 +5,11 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, BufRead, BufReader, Read};
 
-use super::encoding::{self, Kind};
-use super::item::{FilePlace, Marked, Reading};
-use super::run::Logs;
-use super::strip::{begins_like, glued_start, holds_another, strip};
-use super::{processes, runs};
+use super::encoding::{self, FileKind};
+use super::merged::Logs;
+use super::parsed::{FilePlace, MarkInfo, ParsedLine};
+use super::strip::{contains_second_line, find_embedded_start, parse_line_head, strip};
+use super::{clusters, processes};
 use crate::event::Event;
 use crate::event::mark::Mark;
 use crate::text::utf16::Utf8;
@@ -22,7 +22,7 @@ const MAX_LINE_BYTES: usize = 64 * 1024;
 /// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
 const MAX_WIDTH: usize = 1000;
 /// The maximum number of fragments in a wrapped line.
-const MAX_PIECES: usize = 64;
+const MAX_FRAGMENTS: usize = 64;
 
 /// An error reading the input files.
 #[derive(Debug)]
@@ -36,18 +36,18 @@ pub enum Unreadable {
 
 /// A line without a mark so far, and the following lines that may continue it.
 #[derive(Debug)]
-struct Pending {
+struct PendingLine {
     place: FilePlace,
     /// The text of each fragment, and its width in characters.
-    pieces: Vec<(String, usize)>,
+    fragments: Vec<(String, usize)>,
 }
 
 /// Reads log output from one or more files into [`Logs`].
 #[derive(Debug, Default)]
 pub struct LogReader {
     files: Vec<String>,
-    items: Vec<Reading>,
-    pending: Option<Pending>,
+    items: Vec<ParsedLine>,
+    pending: Option<PendingLine>,
     /// The width of the current file's longest line so far, as a guess at the terminal width.
     widest: usize,
     skipped: usize,
@@ -64,37 +64,37 @@ impl LogReader {
 
     /// Reads `input` to the end. `name` identifies the file in reports.
     pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
-        let failed = |error| Unreadable::Io(name.to_owned(), error);
+        let io_error = |error| Unreadable::Io(name.to_owned(), error);
         self.files.push(name.to_owned());
         self.widest = 0;
-        let head = input.fill_buf().map_err(failed)?;
-        match encoding::kind(head) {
-            Kind::Utf8 => self.lines(name, input)?,
-            Kind::Utf16(order) => self.lines(name, BufReader::new(Utf8::new(input, order)))?,
-            Kind::Other(what) => return Err(Unreadable::NoLog(name.to_owned(), what)),
+        let head = input.fill_buf().map_err(io_error)?;
+        match encoding::detect(head) {
+            FileKind::Utf8 => self.read_lines(name, input)?,
+            FileKind::Utf16(order) => self.read_lines(name, BufReader::new(Utf8::new(input, order)))?,
+            FileKind::Other(what) => return Err(Unreadable::NoLog(name.to_owned(), what)),
         }
         Ok(())
     }
 
-    fn lines(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
+    fn read_lines(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
         let mut place = FilePlace { file: self.files.len() - 1, line: 0, part: 0 };
         let mut bytes = Vec::new();
-        let mut whole = true;
+        let mut is_line_end = true;
         loop {
-            let room = (MAX_LINE_BYTES - bytes.len()) as u64;
-            let read = (&mut input).take(room).read_until(b'\n', &mut bytes);
-            let ended = read.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
+            let capacity = (MAX_LINE_BYTES - bytes.len()) as u64;
+            let read = (&mut input).take(capacity).read_until(b'\n', &mut bytes);
+            let at_eof = read.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
             if bytes.is_empty() {
-                self.give_up();
+                self.abandon_pending();
                 return Ok(());
             }
-            if whole {
+            if is_line_end {
                 place = FilePlace { line: place.line + 1, part: 0, ..place };
             }
-            whole = ended || bytes.ends_with(b"\n");
-            let rest = self.without_ends(&mut place, &bytes);
-            if whole || rest == 0 {
-                self.line(place, &bytes[rest..]);
+            is_line_end = at_eof || bytes.ends_with(b"\n");
+            let rest = self.split_at_marks(&mut place, &bytes);
+            if is_line_end || rest == 0 {
+                self.process_line(place, &bytes[rest..]);
                 bytes.clear();
             } else {
                 bytes.drain(..rest);
@@ -107,12 +107,12 @@ impl LogReader {
 
     /// Processes lines that have lost their newlines, splitting them after each mark. Returns the offset of the last
     /// line, which is left to the caller.
-    fn without_ends(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
+    fn split_at_marks(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
         let mut first = 0;
         while let Some(end) = Mark::end(&bytes[first..]).map(|end| first + end)
             && !bytes[end..].trim_ascii().is_empty()
         {
-            self.line(*place, &bytes[first..end]);
+            self.process_line(*place, &bytes[first..end]);
             place.part += 1;
             first = end;
         }
@@ -123,22 +123,22 @@ impl LogReader {
     pub fn event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.items.len() + 1, part: 0 };
         let Some((text, mark)) = Mark::split(text) else {
-            return self.unmarked(place, event.node, Some(event.clone()), text);
+            return self.push_unmarked(place, event.node, Some(event.clone()), text);
         };
-        let mark = Some(Marked::new(text, mark));
-        self.items.push(Reading { place, node: event.node, event: Some(event.clone()), mark });
+        let mark = Some(MarkInfo::new(text, mark));
+        self.items.push(ParsedLine { place, node: event.node, event: Some(event.clone()), mark });
     }
 
     /// Merges and orders all lines read so far.
     pub fn finish(self) -> Logs {
-        let (processes, holes, repeated) = processes::of(self.items);
-        let belong = runs::belong(&processes);
+        let (processes, holes, repeated) = processes::group(self.items);
+        let memberships = clusters::memberships(&processes);
         let LogReader { files, skipped, run_on, .. } = self;
         let repeated = self.repeated + repeated;
-        Logs { files, skipped, repeated, run_on, ..Logs::new(processes, belong, holes) }
+        Logs { files, skipped, repeated, run_on, ..Logs::new(processes, memberships, holes) }
     }
 
-    fn line(&mut self, place: FilePlace, bytes: &[u8]) {
+    fn process_line(&mut self, place: FilePlace, bytes: &[u8]) {
         let raw = String::from_utf8_lossy(bytes);
         let raw = raw.trim_end_matches(['\n', '\r']);
         let (text, width) = (strip(raw), raw.chars().count());
@@ -146,34 +146,34 @@ impl LogReader {
             return;
         }
         // A killed node may leave a partial line without a newline, directly followed by its next START line.
-        let start = glued_start(&text);
-        if start.is_some() || begins_like(&text).is_some() {
+        let start = find_embedded_start(&text);
+        if start.is_some() || parse_line_head(&text).is_some() {
             let (before, text) = text.split_at(start.unwrap_or(0));
-            self.give_up();
-            self.without_mark(place, before);
-            self.pending = Some(Pending { place, pieces: vec![(text.to_owned(), width)] });
-            self.ends();
+            self.abandon_pending();
+            self.parse_unmarked(place, before);
+            self.pending = Some(PendingLine { place, fragments: vec![(text.to_owned(), width)] });
+            self.try_complete_pending();
         } else if let Some(pending) = self.pending.as_mut().filter(|_| width <= MAX_WIDTH) {
-            pending.pieces.push((text.into_owned(), width));
-            self.ends();
+            pending.fragments.push((text.into_owned(), width));
+            self.try_complete_pending();
         } else {
-            self.give_up();
+            self.abandon_pending();
             self.skipped += 1;
         }
         self.widest = self.widest.max(width).min(MAX_WIDTH);
     }
 
     /// Parses the pending line if it now ends with a mark.
-    fn ends(&mut self) {
-        let Some(Pending { place, pieces }) = &self.pending else { return };
+    fn try_complete_pending(&mut self) {
+        let Some(PendingLine { place, fragments: pieces }) = &self.pending else { return };
         let place = *place;
         // The last fragment can complete a mark only if its last word contains `#`, or if it is a single word.
         let last = pieces.last().map_or("", |(text, _)| text.trim_end());
         let word = last.rsplit(char::is_whitespace).next().unwrap_or(last);
         let may_end = word.contains('#') || word.len() == last.len();
         let bytes: usize = pieces.iter().map(|(text, _)| text.len()).sum();
-        if pieces.len() > MAX_PIECES || bytes > MAX_LINE_BYTES {
-            return self.give_up();
+        if pieces.len() > MAX_FRAGMENTS || bytes > MAX_LINE_BYTES {
+            return self.abandon_pending();
         }
         if !may_end {
             return;
@@ -184,8 +184,8 @@ impl LogReader {
         let widest = before.iter().map(|(_, width)| *width).max().unwrap_or(0);
         let mut texts: Vec<String> = Vec::new();
         for width in [widest, widest + 1, self.widest] {
-            let text = joined(pieces, width);
-            for text in [plain_letters(&text), Some(text)].into_iter().flatten() {
+            let text = join_fragments(pieces, width);
+            for text in [normalize_punctuation(&text), Some(text)].into_iter().flatten() {
                 if Mark::split(&text).is_some() && !texts.contains(&text) {
                     texts.push(text);
                 }
@@ -196,69 +196,69 @@ impl LogReader {
         }
         if !texts.is_empty() {
             self.pending = None;
-            texts.iter().for_each(|text| self.with_mark(place, text));
+            texts.iter().for_each(|text| self.push_marked(place, text));
         }
     }
 
-    fn with_mark(&mut self, place: FilePlace, text: &str) {
-        let (Some(node), Some((text, mark))) = (begins_like(text), Mark::split(text)) else { return };
-        let marked = Marked::new(text, mark);
+    fn push_marked(&mut self, place: FilePlace, text: &str) {
+        let (Some(node), Some((text, mark))) = (parse_line_head(text), Mark::split(text)) else { return };
+        let marked = MarkInfo::new(text, mark);
         match self.items.last_mut() {
             // This parse differs from the previous one only in spacing, which the mark does not cover. Keep whichever
             // is a valid event.
             Some(last) if (last.place, last.mark) == (place, Some(marked)) => {
                 last.event = last.event.take().or_else(|| Event::read(text));
             }
-            _ => self.items.push(Reading { place, node, event: Event::read(text), mark: Some(marked) }),
+            _ => self.items.push(ParsedLine { place, node, event: Event::read(text), mark: Some(marked) }),
         }
     }
 
     /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the rest.
-    fn give_up(&mut self) {
-        let Some(Pending { place, pieces }) = self.pending.take() else { return };
+    fn abandon_pending(&mut self) {
+        let Some(PendingLine { place, fragments: pieces }) = self.pending.take() else { return };
         self.skipped += pieces.len() - 1;
-        self.without_mark(place, &pieces[0].0);
+        self.parse_unmarked(place, &pieces[0].0);
     }
 
-    fn without_mark(&mut self, place: FilePlace, text: &str) {
-        let Some(node) = begins_like(text) else { return };
+    fn parse_unmarked(&mut self, place: FilePlace, text: &str) {
+        let Some(node) = parse_line_head(text) else { return };
         let event = Event::read(text);
-        if event.is_none() && holds_another(text) {
+        if event.is_none() && contains_second_line(text) {
             self.run_on.get_or_insert(place);
         }
-        self.unmarked(place, node, event, text);
+        self.push_unmarked(place, node, event, text);
     }
 
-    fn unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, text: &str) {
+    fn push_unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, text: &str) {
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
         if event.is_some() && !self.seen.insert(hasher.finish()) {
             self.repeated += 1;
         } else {
-            self.items.push(Reading { place, node, event, mark: None });
+            self.items.push(ParsedLine { place, node, event, mark: None });
         }
     }
 }
 
 /// Joins the fragments, padding all but the last with spaces to `width`.
-fn joined(pieces: &[(String, usize)], width: usize) -> String {
+fn join_fragments(fragments: &[(String, usize)], width: usize) -> String {
     let mut text = String::new();
-    for (number, (piece, own)) in pieces.iter().enumerate() {
-        text.push_str(piece);
-        let blanks = if number + 1 < pieces.len() { width.saturating_sub(*own) } else { 0 };
-        text.extend(std::iter::repeat_n(' ', blanks.min(MAX_LINE_BYTES)));
+    for (number, (fragment, fragment_width)) in fragments.iter().enumerate() {
+        text.push_str(fragment);
+        let padding = if number + 1 < fragments.len() { width.saturating_sub(*fragment_width) } else { 0 };
+        text.extend(std::iter::repeat_n(' ', padding.min(MAX_LINE_BYTES)));
     }
     text
 }
 
 /// Reverts an editor's typographic quotes and non-breaking spaces to ASCII. Returns `None` if there are none.
-fn plain_letters(text: &str) -> Option<String> {
-    let plain = |letter| match letter {
+fn normalize_punctuation(text: &str) -> Option<String> {
+    let normalize = |c| match c {
         '\u{a0}' => ' ',
         '“' | '”' | '„' | '«' | '»' => '"',
         '‘' | '’' => '\'',
-        letter => letter,
+        c => c,
     };
-    let changed = text.chars().any(|letter| plain(letter) != letter);
-    changed.then(|| text.chars().map(plain).collect())
+    let changed = text.chars().any(|c| normalize(c) != c);
+    changed.then(|| text.chars().map(normalize).collect())
 }

@@ -12,14 +12,14 @@ use crate::types::field::node_id;
 /// Removes the newline, colours, and any prefix such as that of Compose or `client cluster`.
 pub fn strip(line: &str) -> Cow<'_, str> {
     let line = line.trim_end_matches(['\n', '\r']);
-    if let Some(text) = unpacked(line) {
+    if let Some(text) = parse_docker_json(line) {
         return Cow::Owned(strip(&text).into_owned());
     }
     let line = match line.contains('\x1b') {
         true => Cow::Owned(without_colors(line)),
         false => Cow::Borrowed(line),
     };
-    let at = prefix(&line);
+    let at = prefix_len(&line);
     match line {
         Cow::Borrowed(line) => Cow::Borrowed(&line[at..]),
         Cow::Owned(line) => Cow::Owned(line[at..].to_owned()),
@@ -28,26 +28,26 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
 /// `grep -n`, `ts` or quoting with `> `. Log lines inside string literals are ignored.
-fn prefix(line: &str) -> usize {
-    let digit = |at: usize| line.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
-    let begins = |at: &usize| {
+fn prefix_len(line: &str) -> usize {
+    let is_digit = |at: usize| line.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
+    let is_line_start = |at: &usize| {
         line.as_bytes().get(at + 2) == Some(&b':')
-            && digit(*at)
-            && !at.checked_sub(1).is_some_and(digit)
-            && line.get(*at..).is_some_and(|text| begins_like(text).is_some())
+            && is_digit(*at)
+            && !at.checked_sub(1).is_some_and(is_digit)
+            && line.get(*at..).is_some_and(|text| parse_line_head(text).is_some())
     };
     let mut strings = Strings::default();
-    let outside = |at: &usize| *at == 0 || !strings.step(line.as_bytes()[at - 1]);
-    (0..line.len()).filter(outside).find(begins).unwrap_or(0)
+    let is_unquoted = |at: &usize| *at == 0 || !strings.step(line.as_bytes()[at - 1]);
+    (0..line.len()).filter(is_unquoted).find(is_line_start).unwrap_or(0)
 }
 
 /// Returns whether a second log line begins within `text`.
-pub fn holds_another(text: &str) -> bool {
-    text.find(' ').is_some_and(|end| prefix(&text[end..]) > 0)
+pub fn contains_second_line(text: &str) -> bool {
+    text.find(' ').is_some_and(|end| prefix_len(&text[end..]) > 0)
 }
 
 /// Extracts the text from a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
-fn unpacked(line: &str) -> Option<String> {
+fn parse_docker_json(line: &str) -> Option<String> {
     let mut rest = line.trim_start().strip_prefix("{\"log\":\"")?.chars();
     let mut text = String::new();
     loop {
@@ -69,10 +69,11 @@ fn unpacked(line: &str) -> Option<String> {
 }
 
 /// Returns the offset of a START line that directly follows a truncated line in `text`.
-pub fn glued_start(text: &str) -> Option<usize> {
+pub fn find_embedded_start(text: &str) -> Option<usize> {
     let topic = text.rfind(" START ")?;
     // Search backwards from the topic for the timestamp and node that begin the line, four columns earlier.
-    let at = (1..topic).rev().take(60).find(|at| text.get(*at..).is_some_and(|text| begins_like(text).is_some()))?;
+    let at =
+        (1..topic).rev().take(60).find(|at| text.get(*at..).is_some_and(|text| parse_line_head(text).is_some()))?;
     if let Some((start, mark)) = Mark::split(&text[at..]) {
         return mark.is_start(start).then_some(at);
     }
@@ -83,11 +84,11 @@ pub fn glued_start(text: &str) -> Option<usize> {
 }
 
 /// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`.
-pub fn begins_like(text: &str) -> Option<NodeId> {
+pub fn parse_line_head(text: &str) -> Option<NodeId> {
     let pattern = "00:00:00.000";
     let (time, rest) = text.split_at_checked(pattern.len())?;
-    let alike = |(byte, shape): (u8, u8)| if shape == b'0' { byte.is_ascii_digit() } else { byte == shape };
-    if !time.bytes().zip(pattern.bytes()).all(alike) || !rest.starts_with(char::is_whitespace) {
+    let matches_shape = |(byte, shape): (u8, u8)| if shape == b'0' { byte.is_ascii_digit() } else { byte == shape };
+    if !time.bytes().zip(pattern.bytes()).all(matches_shape) || !rest.starts_with(char::is_whitespace) {
         return None;
     }
     node_id(rest.split_whitespace().next()?)

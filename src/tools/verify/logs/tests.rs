@@ -3,7 +3,7 @@
 use super::*;
 use crate::effort::{takes_linear_time, work_time};
 use crate::event::mark::Marker;
-use crate::text::symmetry_tests::damage;
+use crate::text::symmetry_tests::corrupt;
 use crate::tools::verify::property::Property;
 
 const START: &str = "12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
@@ -28,7 +28,7 @@ fn events(logs: &Logs) -> Vec<String> {
 }
 
 #[test]
-fn what_others_put_between_lines_is_skipped() {
+fn other_output_is_skipped() {
     let text = format!(
         "Attaching to node_1\n\nclient | ok 2@1 \"a | b\"\nnode_1 exited\nok 3@1 \"{HEARTBEAT}\"\n\x1b[\n{HEARTBEAT}\n"
     );
@@ -42,15 +42,15 @@ fn what_others_put_between_lines_is_skipped() {
 
 /// A line truncated at any position is never misparsed, and all other lines are still read.
 #[test]
-fn half_lines_at_a_kill() {
+fn lines_truncated_by_a_kill() {
     let first =
         marked(&[START, HEARTBEAT, "12:00:09.000 node_1 t1  FOLLOWER  COMMIT     2@1 \"12:00:00.000 node_1 t0\""]);
-    let again = marked(&[&START
+    let restart = marked(&[&START
         .replace("12:00:00.000", "12:00:10.000")
         .replace(", new disk", ", log through 2@1 sum=00000001, disk")]);
     for cut in (1..first[2].len()).filter(|cut| first[2].is_char_boundary(*cut)) {
         for end in ["", "\n"] {
-            let text = format!("{}\n{}\n{}{end}{}\n", first[0], first[1], &first[2][..cut], again[0]);
+            let text = format!("{}\n{}\n{}{end}{}\n", first[0], first[1], &first[2][..cut], restart[0]);
             let logs = read(&[&text]);
             let holes = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
             assert!(holes && logs.lines.len() == 3, "{text}{:?}", logs.holes);
@@ -61,7 +61,7 @@ fn half_lines_at_a_kill() {
 }
 
 #[test]
-fn a_line_that_quotes_a_start_is_no_start() {
+fn quoted_start_line_is_ignored() {
     let quoting = format!("12:00:01.000 node_1 t1  LEADER    APPEND     2@1 \"{START}\" from client");
     let client = format!("12:00:02.000 node_1 t1  LEADER    CLIENT     not understood: \"{START}");
     let lines = [START, &quoting, &client];
@@ -71,22 +71,23 @@ fn a_line_that_quotes_a_start_is_no_start() {
 
 /// An altered line keeps its position and is reported as a hole, but cannot prove a violation.
 #[test]
-fn changed_lines_accuse_nobody() {
+fn altered_lines_prove_no_violation() {
     let vote = |to: u64| format!("12:00:01.000 node_1 t1  FOLLOWER  VOTE       granted to node_{to}");
     let lines = marked(&[START, &vote(2), &vote(2), HEARTBEAT]);
-    let judged = |text: &str| judge(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote);
+    let verdict =
+        |text: &str| judge(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote);
     let changed = lines.join("\n").replacen("to node_2", "to node_3", 1);
-    assert!(matches!(judged(&changed), Some(Verdict::Unjudged(_))));
+    assert!(matches!(verdict(&changed), Some(Verdict::Unjudged(_))));
     assert!(matches!(read(&[&changed]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
-    let wrong = marked(&[START, &vote(2), &vote(3)]).join("\n");
-    assert!(matches!(judged(&wrong), Some(Verdict::Broken(_))));
-    let released = format!("{START}\n{}\n{}", vote(2), vote(3));
-    assert!(matches!(judged(&released), Some(Verdict::Unjudged(_))));
+    let double_vote = marked(&[START, &vote(2), &vote(3)]).join("\n");
+    assert!(matches!(verdict(&double_vote), Some(Verdict::Broken(_))));
+    let unmarked = format!("{START}\n{}\n{}", vote(2), vote(3));
+    assert!(matches!(verdict(&unmarked), Some(Verdict::Unjudged(_))));
 }
 
 /// Large numbers in a line cause no large allocations, and the run time is linear in the number of lines.
 #[test]
-fn numbers_and_time() {
+fn memory_is_bounded_and_time_is_linear() {
     let huge = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
     assert!(judge(&read(&[huge])).holds());
     takes_linear_time(|size| {
@@ -107,7 +108,7 @@ fn numbers_and_time() {
 }
 
 #[test]
-fn nonsense() {
+fn malformed_input_does_not_panic() {
     let mut random = crate::text::random::Random::from_seed(1);
     let start = &marked(&[START])[0];
     let seeds =
@@ -116,7 +117,7 @@ fn nonsense() {
         let mut text = Vec::new();
         for _ in 0..random.below(20) {
             let mut line: Vec<u8> = seeds[random.below(seeds.len() as u64) as usize].into();
-            damage(&mut line, &mut random);
+            corrupt(&mut line, &mut random);
             line.truncate(random.below(200) as usize);
             text.extend(line);
             text.extend((random.below(5) > 0).then_some(b'\n'));
@@ -128,7 +129,7 @@ fn nonsense() {
 /// node_1 votes for node_2 in term 2, but node_2 is killed before logging its candidacy. node_2 then restarts with an
 /// empty disk and becomes a candidate in term 2 again.
 #[test]
-fn a_node_that_lost_its_disk_is_another_candidate() {
+fn node_with_new_disk_is_a_different_candidate() {
     let voter = marked(&[
         START,
         "12:00:00.010 node_1 t0  FOLLOWER  PEER       node_2 connected: node_2:1234, disk 00000000000000a2",
@@ -138,7 +139,7 @@ fn a_node_that_lost_its_disk_is_another_candidate() {
         "12:00:17.000 node_1 t2  FOLLOWER  TERM       t1 -> t2: node_2 is at t2",
         "12:00:17.000 node_1 t2  FOLLOWER  VOTE       granted to node_2",
     ]);
-    for (disk, accused) in [("00000000000000b2", false), ("00000000000000a2", true)] {
+    for (disk, expect_violation) in [("00000000000000b2", false), ("00000000000000a2", true)] {
         let candidate = marked(&[
             &format!("12:01:00.000 node_2 t0  FOLLOWER  START      node_2 of 3, settings, new disk {disk}"),
             "12:01:08.000 node_2 t2  CANDIDATE STATE      follower -> candidate: no heartbeat for 8.000 s",
@@ -146,6 +147,6 @@ fn a_node_that_lost_its_disk_is_another_candidate() {
         ]);
         let verdicts = judge(&read(&[&voter.join("\n"), &candidate.join("\n")])).verdicts;
         let broken = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
-        assert_eq!(broken, accused, "disk {disk}: {verdicts:?}");
+        assert_eq!(broken, expect_violation, "disk {disk}: {verdicts:?}");
     }
 }

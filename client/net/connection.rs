@@ -1,0 +1,174 @@
+//! A TCP connection to a single node, with timeouts on all operations.
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::sync::mpsc::channel;
+use std::time::{Duration, Instant};
+
+use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::wire::client::{Answer, Request};
+use raft_lab::wire::lines::{Line, LineError, LineReader};
+
+use crate::net::thread::start_thread;
+
+/// The shortest time-out of a socket: zero is not allowed.
+const MIN_TIMEOUT: Duration = Duration::from_millis(1);
+
+pub struct Connection {
+    stream: TcpStream,
+    lines: LineReader<TcpStream>,
+    /// The read time-out that is set on the stream.
+    timeout: Duration,
+    /// What [`Connection::poll`] has not written yet.
+    write_buffer: VecDeque<u8>,
+    /// How many bytes of the next line the caller knows of.
+    partial_len: usize,
+    /// The limit within which it was opened. Short requests get the same.
+    pub request_timeout: Duration,
+}
+
+impl Connection {
+    /// Connects to `host:port`. The name is resolved again each time. The error does not name the address.
+    pub fn open(address: &str, timeout: Duration) -> Result<Connection, NoAnswer> {
+        let timeout = timeout.max(MIN_TIMEOUT);
+        let deadline = Instant::now() + timeout;
+        let mut last_error = Why::NoSuchName.into();
+        for address in resolve(address, timeout)? {
+            let remaining = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
+            match TcpStream::connect_timeout(&address, remaining)
+                .and_then(|stream| Connection::from_stream(stream, timeout))
+            {
+                Ok(connection) => return Ok(connection),
+                Err(error) => last_error = classify_error(&error),
+            }
+        }
+        Err(last_error)
+    }
+
+    fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Connection> {
+        stream.set_nodelay(true)?;
+        stream.set_write_timeout(Some(timeout))?;
+        stream.set_read_timeout(Some(timeout))?;
+        let lines = LineReader::new(stream.try_clone()?);
+        Ok(Connection {
+            stream,
+            lines,
+            timeout,
+            write_buffer: VecDeque::new(),
+            partial_len: 0,
+            request_timeout: timeout,
+        })
+    }
+
+    /// Sends requests; the answers come in the same order.
+    pub fn send<'a>(&mut self, requests: impl IntoIterator<Item = &'a Request>) -> Result<(), NoAnswer> {
+        self.send_lines(&encode(requests))
+    }
+
+    pub fn send_lines(&mut self, lines: &str) -> Result<(), NoAnswer> {
+        self.stream.write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
+    }
+
+    /// Sends requests, and waits a moment for the next line of an answer. A node that reads slowly is no error here:
+    /// the next call sends the rest.
+    pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
+        self.write_buffer.extend(encode(requests).as_bytes());
+        if !self.write_buffer.is_empty() {
+            self.stream.set_write_timeout(Some(timeout.max(MIN_TIMEOUT))).map_err(|error| classify_error(&error))?;
+            match self.stream.write(self.write_buffer.make_contiguous()) {
+                Ok(count) => drop(self.write_buffer.drain(..count)),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if classify_error(&error).why == Why::Silent => {}
+                Err(error) => return Err(classify_error(&error)),
+            }
+        }
+        let timeout = if self.write_buffer.is_empty() { timeout } else { MIN_TIMEOUT };
+        self.receive_line(timeout)?.map(decode).transpose()
+    }
+
+    /// The next line of an answer.
+    pub fn receive(&mut self, timeout: Duration) -> Result<Answer, NoAnswer> {
+        decode(self.receive_line(timeout)?.ok_or(Why::Silent)?)
+    }
+
+    /// The next line as it came; `None` if the node is silent for this time.
+    pub fn receive_line(&mut self, timeout: Duration) -> Result<Option<&str>, NoAnswer> {
+        let timeout = timeout.max(MIN_TIMEOUT);
+        if timeout != self.timeout {
+            self.stream.set_read_timeout(Some(timeout)).map_err(|error| classify_error(&error))?;
+            self.timeout = timeout;
+        }
+        let why = match self.lines.read() {
+            Ok(Line::Complete(line)) => {
+                self.partial_len = 0;
+                return Ok(Some(line));
+            }
+            Ok(Line::End) | Err(LineError::Cut) => Why::Closed.into(),
+            Err(LineError::Io(error)) => classify_error(&error),
+            Err(error) => format!("invalid answer: {error}").into(),
+        };
+        if why.why == Why::Silent { Ok(None) } else { Err(why) }
+    }
+
+    /// Whether the next answer is there already.
+    pub fn has_line(&mut self) -> bool {
+        self.lines.has_line()
+    }
+
+    /// Has the next line grown since the last call?
+    pub fn partial_line_grew(&mut self) -> bool {
+        std::mem::replace(&mut self.partial_len, self.lines.buffered().len()) < self.partial_len
+    }
+
+    /// Call this before a new request: is the connection still open, and is nothing left to read? If not, the request
+    /// would get no answer, or that of another request.
+    pub fn is_idle(&mut self) -> bool {
+        let peeked = self.stream.set_nonblocking(true).and_then(|()| self.stream.peek(&mut [0]));
+        let would_block = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
+        self.stream.set_nonblocking(false).is_ok() && would_block && !self.has_line()
+    }
+
+    /// One request, one line of answer.
+    pub fn request(&mut self, request: &Request, timeout: Duration) -> Result<Answer, NoAnswer> {
+        self.send([request])?;
+        self.receive(timeout)
+    }
+}
+
+fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
+    let mut lines = String::new();
+    for request in requests {
+        request.encode(&mut lines);
+        lines.push('\n');
+    }
+    lines
+}
+
+fn decode(line: &str) -> Result<Answer, NoAnswer> {
+    Answer::decode(line).map_err(|error| format!("cannot parse the answer: {error}").into())
+}
+
+fn classify_error(error: &io::Error) -> NoAnswer {
+    match error.kind() {
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => Why::Silent.into(),
+        io::ErrorKind::ConnectionRefused => Why::Refused.into(),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => Why::Closed.into(),
+        _ => error.to_string().into(),
+    }
+}
+
+/// Resolves the name in a thread, since the system's resolver has no time-out. The thread may go on for some seconds.
+fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer> {
+    if let Ok(address) = address.parse() {
+        return Ok(vec![address]);
+    }
+    let (sender, receiver) = channel();
+    let name = address.to_string();
+    // If sending fails, the answer came too late.
+    start_thread("resolve", move || sender.send(name.to_socket_addrs().map(Iterator::collect)))
+        .map_err(|failure| failure.message().to_string())?;
+    // Docker passes the name of a stopped container on to the host's name server, which may not answer.
+    let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
+    receiver.recv_timeout(timeout).or(Err(NoAnswer { why: Why::NoSuchName, words }))?.or(Err(Why::NoSuchName.into()))
+}

@@ -1,0 +1,109 @@
+//! Reads the interactive commands of `client cluster`, such as `stop 2`, from standard input.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Read};
+use std::thread;
+use std::time::Duration;
+
+use raft_lab::types::NodeId;
+
+use crate::net::thread::start_thread;
+use crate::terminal::output::Failure;
+use crate::terminal::screen::in_background;
+
+pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
+/// The longest command, in bytes.
+const MAX_COMMAND_BYTES: u64 = 1000;
+/// How often the terminal is read.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum ConsoleCommand {
+    Stop(NodeId),
+    Start(NodeId),
+    Help,
+    /// Enter alone.
+    Empty,
+    Quit,
+    Invalid(String),
+    /// The console is closed.
+    Eof,
+}
+
+/// Reads commands from standard input in a thread. `take` gets each command, and returns false to end the thread.
+pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
+    start_thread("console", move || {
+        let mut input: Box<dyn BufRead> = match Terminal::open() {
+            Some(terminal) => Box::new(BufReader::new(terminal)),
+            None => Box::new(io::stdin().lock()),
+        };
+        loop {
+            let mut line = String::new();
+            let at_eof = !matches!(input.by_ref().take(MAX_COMMAND_BYTES).read_line(&mut line), Ok(1..));
+            if !on_command(if at_eof { ConsoleCommand::Eof } else { parse_command(&line) }) || at_eof {
+                return;
+            }
+        }
+    })
+    .map(drop)
+}
+
+/// The terminal, which is read only while this program is its foreground job. In the background, as after Ctrl-Z and
+/// `bg`, a read would stop the program and its nodes (SIGTTIN). Only Linux tells which job has the terminal. On macOS
+/// this program stops until `fg`.
+struct Terminal(File);
+
+impl Terminal {
+    /// `None` if standard input is no terminal.
+    fn open() -> Option<Terminal> {
+        let mut options = File::options();
+        // O_NONBLOCK: a read that waits would not notice that the program goes into the background.
+        #[cfg(target_os = "linux")]
+        std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, 0o4000);
+        let terminal = io::stdin().is_terminal().then(|| options.read(true).open("/dev/tty"));
+        terminal?.ok().map(Terminal)
+    }
+}
+
+impl Read for Terminal {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        loop {
+            if !in_background() {
+                match self.0.read(bytes) {
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                    read => return read,
+                }
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+fn parse_command(line: &str) -> ConsoleCommand {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let number = |word: &str| word.trim_start_matches("node_").parse().map(NodeId).ok();
+    let command = match words[..] {
+        [] => Some(ConsoleCommand::Empty),
+        ["help" | "?"] => Some(ConsoleCommand::Help),
+        ["quit" | "exit"] => Some(ConsoleCommand::Quit),
+        ["stop" | "kill", node] => number(node).map(ConsoleCommand::Stop),
+        ["start", node] => number(node).map(ConsoleCommand::Start),
+        _ => None,
+    };
+    command.unwrap_or_else(|| ConsoleCommand::Invalid(format!("{:?}", line.trim_end())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_commands() {
+        assert_eq!(parse_command("stop 3\n"), ConsoleCommand::Stop(NodeId(3)));
+        assert_eq!(parse_command("  start node_1 "), ConsoleCommand::Start(NodeId(1)));
+        assert_eq!(parse_command("quit"), ConsoleCommand::Quit);
+        assert_eq!(parse_command("\n"), ConsoleCommand::Empty);
+        assert_eq!(parse_command("stop\n"), ConsoleCommand::Invalid("\"stop\"".to_string()));
+        assert_eq!(parse_command("stop x"), ConsoleCommand::Invalid("\"stop x\"".to_string()));
+    }
+}

@@ -1,0 +1,233 @@
+//! Formats the messages that explain why a request is still pending or has failed.
+
+use raft_lab::session::endpoints::{Endpoint, Whom};
+use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::route::Route;
+use raft_lab::settings::cluster::Cluster;
+use raft_lab::text::join_with_and;
+use raft_lab::types::{NodeId, majority};
+
+use crate::terminal::container::Runner;
+use crate::terminal::options::{Audience, Options};
+
+const NOT_FOUND: &str = "not found at any address of the cluster";
+
+/// What the client waits for, and which nodes are unreachable.
+pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
+    let label = |(node, address): (Option<NodeId>, &str)| node.map_or(address.to_string(), |node| node.to_string());
+    let stopped: Vec<String> = stopped(route, cluster).into_iter().map(label).collect();
+    let knows_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
+    let reason = match (route.whom, route.slow_disk()) {
+        (_, Some(node)) => return format!("the disk of {node} is slow"),
+        (Whom::Anybody, _) if is_not_ready(route) => "no node is ready yet",
+        (Whom::One(_), _) if is_not_ready(route) => "the node is not ready yet",
+        (Whom::Anybody | Whom::One(_), _) => "no answer yet",
+        _ if is_unconfirmed(route) => "not confirmed yet",
+        _ if stopped.is_empty() && route.endpoints().all.iter().any(knows_leader) => "no answer yet from the leader",
+        _ => "no leader yet",
+    };
+    match stopped.len() {
+        0 => reason.to_string(),
+        1 => format!("{reason}; {} is unreachable", stopped[0]),
+        _ => format!("{reason}; {} are unreachable", join_with_and(&stopped)),
+    }
+}
+
+/// The addresses of nodes that are probably stopped, each with its node. That is unknown if the user's list is not in
+/// the order of the nodes.
+fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str)> {
+    let members = || cluster.members().zip(&route.endpoints().all);
+    let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
+    let is_stopped = |endpoint: &Endpoint<C>| {
+        let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
+        !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
+    };
+    let stopped = members().filter(|(_, endpoint)| is_stopped(endpoint));
+    stopped.map(|((node, address), _)| (in_order.then_some(node), address)).collect()
+}
+
+/// The `help:` line for a cluster without a leader. It suggests starting nodes if too many seem to be stopped.
+/// They may also be running and disconnected from the network.
+pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
+    let (runner, size) = (options.runner(), options.cluster.size() as usize);
+    let general = "help: a majority of the nodes must be running and connected";
+    let lacking = majority(size).saturating_sub(size - stopped.len());
+    let start = runner.start_hint(&stopped[..lacking]);
+    match (lacking, runner) {
+        _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
+        (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client_command("heal")),
+        (_, Runner::Compose) if stopped.len() == size => {
+            "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
+        }
+        _ if stopped.len() == size => {
+            "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
+                .into()
+        }
+        _ => format!("help: no majority is reachable. If {} are stopped, {start}", join_with_and(stopped)),
+    }
+}
+
+/// The `help:` line for a cluster without a leader, in which a node waits for an entry that it has lost.
+fn missing_entry_help(options: &Options, node: NodeId, stopped: &[NodeId]) -> String {
+    let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/docs/data.md");
+    match stopped {
+        [] => help,
+        _ => format!("{help}. Unless you have just restored a backup, {}", options.runner().start_hint(stopped)),
+    }
+}
+
+/// The error if the connected node has refused a request, and every other node would do the same.
+pub fn rejection_error<C>(route: &Route<C>, why: &str) -> String {
+    format!("{} {why}", endpoint_label(route.status().map(|status| status.node), route.address().unwrap_or_default()))
+}
+
+/// The error after the time-out: what has happened at each address, and the fix.
+pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
+    if let (Whom::One(node), false) = (route.whom, route.retries) {
+        return node_down_error(route, node, options);
+    }
+    let (separator, help_separator) = match options.audience {
+        Audience::Terminal => ("\n  ", "\n"),
+        Audience::Http => ("; ", "; "),
+    };
+    // A client of the HTTP service cannot pass options.
+    let (node_flag, timeout_hint) = match options.audience {
+        Audience::Terminal => ("--node", "Increase --timeout"),
+        Audience::Http => ("only=node", "Try again"),
+    };
+    let start = |node| options.runner().start_hint(&[node]);
+    let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
+    let lacking_entry =
+        route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
+    let no_majority = || match lacking_entry {
+        Some(status) if options.audience == Audience::Terminal => missing_entry_help(options, status.node, &stopped),
+        _ => majority_help(options, &stopped),
+    };
+    let not_ready = || match majority(options.cluster.size() as usize) + stopped.len() > options.cluster.size() as usize
+    {
+        true => no_majority(),
+        false => format!("help: for details, run `{}`", options.runner().client_command("status")),
+    };
+    let (outcome, help) = match route.whom {
+        Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready()),
+        Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
+        Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
+        Whom::Leader => ("no leader was found".to_string(), no_majority()),
+        Whom::Anybody => (
+            "no node answered".to_string(),
+            format!("help: one node is enough. If all are stopped, {}", start(NodeId(1))),
+        ),
+        Whom::One(node) => (format!("{node} did not answer"), format!("help: if it is stopped, {}", start(node))),
+        Whom::OneAsLeader(node) => (
+            format!("the request to {node} failed"),
+            format!(
+                "help: with {node_flag}, that node must be the leader and reach a majority; no other node was tried"
+            ),
+        ),
+    };
+    let problems: Vec<_> =
+        relevant_endpoints(route).into_iter().map(|endpoint| (endpoint, problem(route, endpoint))).collect();
+    let slow_disk_help = route
+        .slow_disk()
+        .map(|node| format!("help: the disk of {node} is slow. {timeout_hint}, or move its data to a faster disk"));
+    let overload_help = problems.iter().find_map(|(_, problem)| problem.why.help());
+    let help = overload_help.or(slow_disk_help.as_deref()).unwrap_or(&help);
+    let attempts: String = match problems.is_empty() {
+        true => format!("{separator}{NOT_FOUND}"),
+        false => problems
+            .iter()
+            .map(|(at, why)| format!("{separator}{}: {why}", endpoint_label(at.node, &at.address)))
+            .collect(),
+    };
+    format!("{outcome} within {} s{attempts}{help_separator}{help}", options.timeout.as_secs_f64())
+}
+
+/// Why the only node that may answer did not.
+fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
+    match route.endpoints().of(node).first() {
+        Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => problem(route, endpoint).words,
+        Some(endpoint) => problem(route, endpoint).at(&endpoint.address).words,
+        None => NOT_FOUND.to_string(),
+    }
+}
+
+/// `node_2 at 127.0.0.1:26002`, or the address alone while it is not known which node is there.
+fn endpoint_label(node: Option<NodeId>, address: &str) -> String {
+    node.map_or_else(|| address.to_string(), |node| format!("{node} at {address}"))
+}
+
+fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
+    match route.whom {
+        Whom::One(node) | Whom::OneAsLeader(node) => route.endpoints().of(node),
+        Whom::Leader | Whom::Anybody => route.endpoints().all.iter().collect(),
+    }
+}
+
+/// Why this endpoint has not served the request.
+fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
+    let is_connected = route.address() == Some(&endpoint.address) && !endpoint.has_failed();
+    let problem = match &endpoint.problem {
+        _ if let Some(why) = endpoint.why_not_ready() => format!("not ready: {why}").into(),
+        _ if route.whom == Whom::Anybody && has_conflicting_log(endpoint) => {
+            "has a log that conflicts with the leader's; use --node to read it".into()
+        }
+        _ if is_connected && route.waits_for_leader() => Why::Unconfirmed.into(),
+        Some(problem) if !is_connected => problem.clone(),
+        None if let Some(status) = endpoint.status().filter(|_| !is_connected) => {
+            format!("is {} in term {}", status.role, status.term).into()
+        }
+        _ => NoAnswer::from(Why::Silent),
+    };
+    let Some(slow_disk) = route.slow_disk() else { return problem };
+    let message = if problem.why == Why::Unconfirmed {
+        "is the leader, but has not confirmed the request"
+    } else {
+        &problem.words
+    };
+    let message = match endpoint.longest_sync.as_secs_f64() {
+        sync if route.is_slow(endpoint) => format!("{message}; slow disk: a sync took at least {sync:.1} s"),
+        _ if problem.why == Why::Unconfirmed => format!("{message}; it may be waiting for the disk of {slow_disk}"),
+        _ => message.to_string(),
+    };
+    NoAnswer { words: message, ..problem }
+}
+
+/// Does a node run that could not serve the local read?
+fn is_not_ready<C>(route: &Route<C>) -> bool {
+    let is_skipped = |endpoint| route.whom == Whom::Anybody && has_conflicting_log(endpoint);
+    relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
+}
+
+fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
+    endpoint.status().is_some_and(|status| status.has_conflicting_log())
+}
+
+/// Has a leader left the request without an answer?
+fn is_unconfirmed<C>(route: &Route<C>) -> bool {
+    let is_unconfirmed = |endpoint: &Endpoint<C>| problem(route, endpoint).why == Why::Unconfirmed;
+    route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::terminal::options::DEFAULT_TIMEOUT;
+
+    #[test]
+    fn help_names_enough_nodes_for_a_majority() {
+        let help = |size, stopped: &[u64]| {
+            let cluster = Cluster::of_size(size).unwrap();
+            let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
+            majority_help(&options, &stopped.iter().copied().map(NodeId).collect::<Vec<_>>())
+        };
+        assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
+        assert!(
+            help(5, &[1, 2, 4, 5])
+                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2`")
+        );
+        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
+        for stopped in [&[][..], &[3]] {
+            assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Parses node lists and partitions from the command line, and sends faults to nodes.
+
+use std::collections::BTreeSet;
+use std::thread::JoinHandle;
+
+use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::types::NodeId;
+use raft_lab::wire::client::{Answer, Request};
+use raft_lab::wire::fault::{Fault, Way};
+
+use crate::net::connection::Connection;
+use crate::net::status::{PolledNode, find};
+use crate::net::thread::start_thread;
+use crate::terminal::options::{Options, parse_integer};
+use crate::terminal::output::Failure;
+
+/// The node with this name: `2` or `node_2`.
+pub fn parse_node(options: &Options, command: &str, word: &str) -> Result<NodeId, Failure> {
+    let number = word.strip_prefix("node_").unwrap_or(word);
+    parse_integer(command, number, 1, options.cluster.size()).map(NodeId)
+}
+
+/// `node_1, node_2`
+pub fn join_nodes(nodes: &[NodeId]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// The nodes in each of these words, like `1,2`. No node may be named twice.
+pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
+    let parse_group = |word: &String| word.split(',').map(|name| parse_node(options, command, name)).collect();
+    let groups: Vec<Vec<NodeId>> = words.iter().map(parse_group).collect::<Result<_, _>>()?;
+    let mut seen = BTreeSet::new();
+    match groups.iter().flatten().find(|node| !seen.insert(**node)) {
+        Some(node) => Err(Failure::Usage(format!("{command}: {node} is given twice"))),
+        None => Ok(groups),
+    }
+}
+
+/// The parts of a partition: those that the user has named, and all other nodes as one more part.
+pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
+    let mut groups = parse_groups(options, "partition", words)?;
+    let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
+    let rest: Vec<NodeId> = options.cluster.members().map(|(node, _)| node).filter(|node| !is_listed(node)).collect();
+    groups.extend(Some(rest).filter(|rest| !rest.is_empty()));
+    if words.is_empty() || groups.len() < 2 {
+        let message = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
+        return Err(Failure::Usage(message.to_string()));
+    }
+    Ok(groups)
+}
+
+/// The faults for each node, so that it hears only its own part.
+pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
+    let mut partition_faults = Vec::new();
+    for group in groups {
+        let mut peers: Vec<NodeId> = groups.iter().filter(|other| *other != group).flatten().copied().collect();
+        peers.sort();
+        let faults = [Fault::Heal, Fault::Cut { way: Way::Both, peers }];
+        partition_faults.extend(group.iter().map(|node| (*node, faults.to_vec())));
+    }
+    partition_faults.sort_by_key(|(node, _)| *node);
+    partition_faults
+}
+
+/// Whether each node has carried out its faults.
+pub type FaultResults = Vec<(NodeId, Result<(), NoAnswer>)>;
+
+/// Sends faults to several nodes at the same time. Each node gets its own ones in their order.
+pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
+    let threads = faults.iter().cloned().map(|(node, faults)| {
+        let options = options.clone();
+        (node, start_thread("fault", move || send(&options, node, faults)))
+    });
+    let panicked = |_| Err("bug: the request thread panicked".into());
+    let join = |thread: Result<JoinHandle<_>, Failure>| {
+        thread.map_err(|why| NoAnswer::from(why.message()))?.join().unwrap_or_else(panicked)
+    };
+    threads.collect::<Vec<_>>().into_iter().map(|(node, thread)| (node, join(thread))).collect()
+}
+
+/// Sends each fault once the one before it is in force.
+fn send(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
+    let PolledNode { status, connection, .. } = find(options, node)?;
+    let mut connection = status.and(connection.ok_or(Why::Closed.into()))?;
+    // The node runs, but it takes a fault only after its sync.
+    faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
+        Answer::Faulted => Ok(()),
+        Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
+        _ => Err("unexpected answer".into()),
+    })
+}
+
+/// The faults in force at the node. `None`: it does not answer, or its version is older than this request.
+pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
+    connection.send([&Request::Faults]).ok()?;
+    let mut faults = Vec::new();
+    loop {
+        match connection.receive(connection.request_timeout).ok()? {
+            Answer::InForce(fault) => faults.push(fault),
+            Answer::EndOfFaults => return Some(faults),
+            _ => return None,
+        }
+    }
+}
+
+/// Ends all faults of links and timers, at all nodes.
+pub fn heal(options: &Options) -> FaultResults {
+    let faults: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
+    send_faults(options, &faults)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use raft_lab::settings::cluster::Cluster;
+
+    use super::*;
+    use crate::terminal::options::Audience;
+
+    fn options(size: u64) -> Options {
+        let cluster = Cluster::of_size(size).unwrap_or_else(|why| panic!("{why}"));
+        Options { cluster, timeout: Duration::from_secs(1), audience: Audience::Http }
+    }
+
+    fn groups(words: &[&str]) -> Result<String, String> {
+        let words: Vec<String> = words.iter().map(ToString::to_string).collect();
+        match parse_partition(&options(5), &words) {
+            Ok(groups) => Ok(groups.iter().map(|group| join_nodes(group)).collect::<Vec<_>>().join(" | ")),
+            Err(Failure::Usage(why)) => Err(why),
+            Err(other) => Err(format!("{other:?}")),
+        }
+    }
+
+    #[test]
+    fn each_node_is_in_one_group() {
+        assert_eq!(groups(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
+        assert_eq!(groups(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
+        assert_eq!(groups(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
+        for (words, why) in [
+            (&["1,2", "2"][..], "node_2 is given twice"),
+            (&["1,1"], "node_1 is given twice"),
+            (&["6"], "a number from 1 to 5, got \"6\""),
+            (&["1,"], "a number from 1 to 5, got \"\""),
+            (&[], "at least two groups"),
+            (&["1,2,3,4,5"], "at least two groups"),
+        ] {
+            assert!(groups(words).is_err_and(|error| error.contains(why)), "{words:?}: {:?}", groups(words));
+        }
+    }
+
+    #[test]
+    fn group_is_cut_off_from_all_others() {
+        let groups: Vec<Vec<NodeId>> =
+            [&[4, 1][..], &[5, 2], &[3]].map(|p| p.iter().copied().map(NodeId).collect()).into();
+        let words = |faults: &[Fault]| faults.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let partition_faults: Vec<_> =
+            partition_faults(&groups).into_iter().map(|(node, faults)| (node.0, words(&faults))).collect();
+        assert_eq!(partition_faults[0], (1, vec!["heal".to_string(), "cut 2 3 5".to_string()]));
+        assert_eq!((partition_faults[2].0, &*partition_faults[2].1[1], partition_faults.len()), (3, "cut 1 2 4 5", 5));
+    }
+}

@@ -1,0 +1,23 @@
+//! Sends requests to nodes, reads their log output, and runs them as local processes.
+//!
+//! - Requests: `connection` connects to one node. `leader` finds the leader using `raft_lab::session`, and `explain`
+//!   formats its progress and error messages. `writer` performs exactly-once writes. `pages` reads paginated responses.
+//!   `status` polls all nodes, and `faults` injects and removes faults.
+//! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.
+//! - Local processes: `process` runs a node, and `console` reads the user's commands to stop and start nodes.
+//!   `temp_dir` creates temporary directories, and `thread` spawns threads.
+
+pub mod connection;
+pub mod console;
+pub mod explain;
+pub mod faults;
+pub mod feed;
+pub mod leader;
+pub mod pages;
+pub mod process;
+pub mod saved_logs;
+pub mod status;
+pub mod temp_dir;
+pub mod thread;
+pub mod throttle;
+pub mod writer;

@@ -1,0 +1,279 @@
+//! Reads paginated responses: the log, a key's values, and the list of keys.
+//!
+//! A read from the leader includes everything committed before the request, because the leader first confirms its
+//! leadership (thesis §6.4). Any node can also serve a read from its local copy, without a majority. That copy may be
+//! stale, so the output always identifies the node.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use raft_lab::session::endpoints::Whom;
+use raft_lab::session::exchange::Exchange;
+use raft_lab::session::no_answer::NoAnswer;
+use raft_lab::session::question::{self, Question, string};
+use raft_lab::text::quote;
+use raft_lab::types::{LOG_KEY, NodeId, Role};
+use raft_lab::wire::client::{Answer, NodeStatus, Request, Seen};
+
+use crate::net::connection::Connection;
+use crate::net::leader::ClusterConnection;
+use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, election_timeout};
+use crate::terminal::options::{Arguments, Audience, Options};
+use crate::terminal::output::{Failure, print, report};
+
+/// The part of a command's help about `--stale` and `--node`. (A macro, because `concat!` takes no constant.)
+macro_rules! local_read_help {
+    () => {
+        "  --stale        Read any node's local copy. This works without a majority, but
+                 the copy may be out of date; its age goes to standard error
+  --node N       Read the local copy of node N
+"
+    };
+}
+pub(crate) use local_read_help;
+
+pub struct PageReader {
+    source: ClusterConnection,
+    /// The pages come from a node's own copy, not from the leader.
+    pub local: bool,
+    /// Standard error has said that it is this node's copy.
+    noted: Option<NodeId>,
+    /// It reads until Ctrl-C, from whichever node has news.
+    is_following: bool,
+}
+
+/// Strings or keys in their order, and the last line of the answer. That is either the end of the page or an error.
+pub struct Page {
+    pub items: Vec<Answer>,
+    pub end: Answer,
+    /// The size of the items. Each also counts some bytes of overhead, for a million empty strings take memory too.
+    pub bytes: usize,
+}
+
+/// No limit for [`PageReader::list`] and [`PageReader::keys`]: all lists of a cluster together have fewer bytes.
+pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
+
+impl From<question::Page> for Page {
+    fn from(question::Page { items, end }: question::Page) -> Page {
+        let bytes = items.iter().filter_map(string).map(|text| text.len() + 16).sum();
+        Page { items, end, bytes }
+    }
+}
+
+impl Page {
+    pub fn fetch(connection: &mut Connection, request: &Request, limit: Duration) -> Result<Page, NoAnswer> {
+        connection.send([request])?;
+        let mut items = Vec::new();
+        loop {
+            match connection.receive(limit)? {
+                item if string(&item).is_some() => items.push(item),
+                end => return Ok(question::Page { items, end }.into()),
+            }
+        }
+    }
+
+    /// A line for each item: `2@1 "SET 5"`, or `"a" values=3`.
+    pub fn lines(&self) -> Vec<String> {
+        let line = |item: &Answer| match item {
+            Answer::Key { key, values } => format!("{} values={values}", quote(key)),
+            _ => item.to_string(),
+        };
+        self.items.iter().map(line).collect()
+    }
+
+    pub fn print(&self) -> Result<(), Failure> {
+        print(&self.lines().into_iter().map(|line| line + "\n").collect::<String>())
+    }
+
+    /// Prints the strings alone: `"cat"`.
+    pub fn print_strings(&self) -> Result<(), Failure> {
+        print(&self.strings().map(|text| quote(text) + "\n").collect::<String>())
+    }
+
+    /// The strings, or the keys.
+    pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.items.iter().filter_map(string)
+    }
+
+    /// Adds the page that follows.
+    fn extend(&mut self, next: Page) {
+        self.items.extend(next.items);
+        self.end = next.end;
+        self.bytes += next.bytes;
+    }
+}
+
+impl PageReader {
+    /// From the leader, or as `--stale` and `--node` say.
+    pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
+        let whom = match options.node(arguments)? {
+            Some(node) => Whom::One(node),
+            None if arguments.has("--stale") => Whom::Anybody,
+            None => Whom::Leader,
+        };
+        Ok(PageReader::with_target(options, whom))
+    }
+
+    pub fn with_target(options: &Options, whom: Whom) -> PageReader {
+        let (local, is_http) = (whom != Whom::Leader, options.audience == Audience::Http);
+        let mut source = ClusterConnection::new(options, whom);
+        // A client of the HTTP service hears at once that the node is down or not ready, and why.
+        source.route.retries = !(local && is_http);
+        PageReader { source, local, noted: None, is_following: false }
+    }
+
+    /// From now on any page may come from another node. With `retries_forever` there is no timeout.
+    pub fn follow(&mut self, retries_forever: bool) {
+        (self.is_following, self.source.retries_forever) = (true, retries_forever);
+    }
+
+    /// The next local page comes from the newest copy, unless the user has named a node.
+    pub fn prefer_newest_copy(&mut self) {
+        if self.whom() == Whom::Anybody {
+            self.source.route.prefer_freshest();
+        }
+    }
+
+    /// The node, and whether it knows a leader, or as the leader hears from a majority.
+    pub fn leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
+        let end = self.run(&mut Question::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end;
+        let Answer::Status(status) = end else { return Err(Failure::Failed(format!("expected a status, got {end}"))) };
+        let silence = status.heard.filter(|heard| status.leads() && *heard > DEFAULT_ELECTION_TIMEOUT);
+        let is_cut_off = silence.is_some_and(|silence| silence > election_timeout(self.source.route.connection()));
+        Ok((status.node, status.leader.is_some() && !is_cut_off))
+    }
+
+    pub fn whom(&self) -> Whom {
+        self.source.route.whom
+    }
+
+    /// The node that answered last, as it was when the connection began.
+    pub fn status(&self) -> Option<&NodeStatus> {
+        self.source.route.status()
+    }
+
+    /// Reads one page, and asks again until there is an answer or the time is up.
+    pub fn next_page(&mut self, request: &Request) -> Result<Page, Failure> {
+        let question = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
+        let page = self.run(&mut question(request.clone()))?;
+        Ok(self.report_source(page))
+    }
+
+    pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
+        self.source.begin_request();
+        let outcome = self.source.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
+        self.source.restart_timeout();
+        // The pages of a copy must come from one node: another node's copy may be older and not fit.
+        if let (Whom::Anybody, Some(status), false) = (self.whom(), self.status(), self.is_following) {
+            self.source.route.whom = Whom::One(status.node);
+        }
+        Ok(outcome)
+    }
+
+    /// Says on standard error whose local copy the page is from, unless the reader knows that.
+    pub fn report_source(&mut self, page: question::Page) -> Page {
+        let should_report = self.local && self.source.options.audience == Audience::Terminal;
+        if let Some(status) = self.source.route.status().filter(|_| should_report)
+            && self.noted.is_none_or(|node| node != status.node && !page.items.is_empty())
+        {
+            report(format_args!("-- {}\n", describe_copy(status, seen(&page.end, status))));
+            self.noted = Some(status.node);
+        }
+        page.into()
+    }
+
+    /// Reads the list of a key, all pages as one. It stops once it has more than `max_bytes` bytes. If the list changes
+    /// between two pages, it is read again. `None`: it changes faster than it can be read.
+    pub fn list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
+        let deadline = Instant::now() + self.source.options.timeout;
+        loop {
+            let list = self.try_read_list(key, max_bytes)?;
+            if list.is_some() || Instant::now() > deadline {
+                return Ok(list);
+            }
+        }
+    }
+
+    /// Reads the list once; `None` if it has changed meanwhile. The lab's log only grows, so it is read up to the end
+    /// that it had at the first page.
+    fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
+        let local = self.local;
+        let get = |from| Request::Get { key: key.clone(), from, local };
+        let mut list = self.next_page(&get(1))?;
+        let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
+        while next <= total && list.bytes <= max_bytes {
+            let page = self.next_page(&get(next))?;
+            match page.end {
+                Answer::EndOfValues { next: after, total: now, changed: last, .. }
+                    if after > next && (last == changed || (&**key == LOG_KEY && now >= total)) =>
+                {
+                    next = after;
+                }
+                _ => return Ok(None),
+            }
+            list.extend(page);
+        }
+        Ok(Some(list))
+    }
+
+    /// Reads all keys. They may change between two pages. But no key is ever removed, so all that were there at the
+    /// beginning are in the result.
+    pub fn keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
+        let local = self.local;
+        let mut keys = self.next_page(&Request::Keys { from: None, local })?;
+        while let Answer::EndOfKeys { next: Some(from), .. } = &keys.end
+            && keys.bytes <= max_bytes
+        {
+            let from = from.clone();
+            let page = self.next_page(&Request::Keys { from: Some(from.clone()), local })?;
+            if matches!(&page.end, Answer::EndOfKeys { next: Some(next), .. } if *next <= from) {
+                return Err(Failure::Failed("the node repeats a page of keys".to_string()));
+            }
+            keys.extend(page);
+        }
+        Ok(keys)
+    }
+
+    fn add_stale_hint(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::Failed(why) if !self.local && self.source.options.audience == Audience::Terminal => {
+                Failure::Failed(format!("{why}. With --stale, one node that is ready is enough"))
+            }
+            other => other,
+        }
+    }
+}
+
+/// How fresh the page is. For a page of the log, a part of that comes from the node's status just before.
+fn seen(end: &Answer, status: &NodeStatus) -> Seen {
+    match end {
+        Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
+        Answer::End { commit, .. } => Seen { applied: *commit, heard: status.heard },
+        _ => Seen { applied: status.applied, heard: status.heard },
+    }
+}
+
+/// `node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now`.
+fn describe_copy(status: &NodeStatus, Seen { applied, heard }: Seen) -> String {
+    let is_leader = status.role == Role::Leader;
+    let heard = match heard {
+        Some(heard) => {
+            let whom = match status.leader {
+                _ if is_leader => "a majority",
+                Some(_) => "its leader",
+                None => "a leader",
+            };
+            match heard.as_millis() {
+                0..50 => format!("heard from {whom} just now"),
+                _ => format!("heard from {whom} {:.1} s ago", heard.as_secs_f64()),
+            }
+        }
+        None if is_leader => "has not heard from a majority yet".to_string(),
+        None => "has not heard from a leader since it started".to_string(),
+    };
+    let role = match status.leader {
+        Some(leader) if !is_leader => format!("{} of {leader}", status.role),
+        _ => status.role.to_string(),
+    };
+    format!("{}'s local copy ({role}, term {}): applied through {applied}, {heard}", status.node, status.term)
+}

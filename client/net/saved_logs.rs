@@ -1,0 +1,75 @@
+//! Reads the saved log output of a run, from files or standard input.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader};
+
+use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
+
+use crate::terminal::container;
+use crate::terminal::output::Failure;
+
+/// The logs in these files; `-` is standard input.
+pub fn read(names: &[String]) -> Result<Logs, Failure> {
+    let mut reader = LogReader::new();
+    for (number, name) in names.iter().enumerate() {
+        if names[..number].contains(name) {
+            return Err(Failure::Usage(format!("{name} is given twice")));
+        }
+        let read = if name == "-" {
+            reader.read("(stdin)", io::stdin().lock())
+        } else {
+            let read_error =
+                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&error)));
+            let file = File::open(name).map_err(read_error)?;
+            if file.metadata().map_err(read_error)?.is_dir() {
+                return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
+            }
+            reader.read(name, BufReader::new(file))
+        };
+        read.map_err(to_failure)?;
+    }
+    Ok(reader.finish())
+}
+
+fn to_failure(why: Unreadable) -> Failure {
+    Failure::Usage(match why {
+        Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
+        Unreadable::NoLog(name, what) => format!("{name} is {what}"),
+        Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
+    })
+}
+
+/// Why there is nothing to judge, and the fix.
+pub fn no_lines_error(logs: &Logs) -> String {
+    let save = "docker compose logs --no-color > run.log";
+    let problem = match (logs.run_on, logs.holes.first()) {
+        (Some(place), _) => {
+            format!("{} has no newlines, and no marks that show where the lines end", logs.place(place))
+        }
+        (None, Some(hole)) => {
+            format!("no line has the format of a log line; the first is at {}", logs.place(hole.place()))
+        }
+        (None, None) => {
+            return format!(
+                "{} contains no log lines. Save the log output with `{save}`. Do this before you run `docker compose \
+                 down` or restart with new settings: both discard the output",
+                logs.files.join(", ")
+            );
+        }
+    };
+    format!("{problem}; save the log output with `{save}`")
+}
+
+/// `2 runs, the second from run.log:153`; `None`: there is only one run.
+pub fn describe_runs(logs: &Logs) -> Option<String> {
+    let mut starts = BTreeMap::new();
+    for line in &logs.lines {
+        let first = starts.entry(line.run).or_insert(line.place);
+        *first = line.place.min(*first);
+    }
+    let mut places: Vec<_> = starts.into_values().collect();
+    places.sort();
+    let second = logs.place(*places.get(1)?);
+    Some(format!("{} runs, the second from {second}", places.len()))
+}

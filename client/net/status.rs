@@ -1,0 +1,262 @@
+//! Polls the nodes for their status, and discovers which node is at which address.
+
+use std::sync::Once;
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
+use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
+use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
+use raft_lab::wire::client::{Answer, NodeStatus, Request};
+use raft_lab::wire::timers;
+
+use crate::net::connection::Connection;
+use crate::net::thread::start_thread;
+use crate::terminal::container;
+use crate::terminal::options::{Audience, Options};
+use crate::terminal::output::{Failure, report};
+
+/// The default port of node 1 of `client cluster`.
+pub const LOCAL_PORT: u16 = 26001;
+/// How long a node with a guessed name may take to answer.
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The lower bound of a node's default election timeout.
+pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// A node that was asked for its status, and what it answered.
+pub struct PolledNode {
+    pub node: NodeId,
+    pub address: String,
+    pub status: Result<NodeStatus, NoAnswer>,
+    /// For further requests, if it has answered.
+    pub connection: Option<Connection>,
+    /// It has answered, or the attempt has failed clearly before its limit.
+    finished_in_time: bool,
+}
+
+impl PolledNode {
+    /// How long the node's current sync has taken. `None`: it does not answer, or its version is older than this
+    /// request.
+    pub fn syncing(&mut self) -> Option<Duration> {
+        let connection = self.connection.as_mut()?;
+        let answer = connection.request(&Request::Disk, connection.request_timeout).ok()?;
+        if let Answer::Disk { syncing } = answer { Some(syncing) } else { None }
+    }
+}
+
+/// The lower bound of the node's election timeout, or the default if the node does not say it.
+pub fn election_timeout(connection: Option<&mut Connection>) -> Duration {
+    let query = |connection: &mut Connection| {
+        connection.send_lines(&format!("{}\n", timers::REQUEST)).ok()?;
+        timers::election_timeout(connection.receive_line(connection.request_timeout).ok()??)
+    };
+    connection.and_then(query).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
+}
+
+/// Asks all nodes at the same time. The result also has the nodes that did not answer in time.
+pub fn poll_all(options: &Options) -> Vec<PolledNode> {
+    poll_with_retries(options, |_, _| false)
+}
+
+/// The user's list need not be in the order of the nodes, so all are asked who they are.
+pub fn find(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
+    let polled = poll_with_retries(options, |_, status| status.node == node);
+    polled.into_iter().find(|polled| polled.node == node).ok_or("not found at any address of the cluster".into())
+}
+
+/// Asks again with a higher limit while some node times out. A frozen node gets a tenth of the timeout. But if no node
+/// answers, the cause may be the client's own link or name server, and this takes the whole timeout.
+fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
+    static REPORTED: Once = Once::new();
+    let (mut limit, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
+    loop {
+        let polled = poll_until(&options.cluster, limit, &is_wanted);
+        waited += limit;
+        let max_wait = options.timeout / if statuses_of(&polled).next().is_some() { 10 } else { 1 };
+        let is_discoverable = statuses_of(&polled).any(|status| is_wanted(status.node, status));
+        // Only a round that is longer than the last one can find more.
+        if is_discoverable || waited + limit >= max_wait || polled.iter().all(|entry| entry.finished_in_time) {
+            return polled;
+        }
+        if options.audience == Audience::Terminal {
+            REPORTED.call_once(|| {
+                report(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
+            });
+        }
+        limit = next_attempt_timeout(limit).min(max_wait - waited);
+    }
+}
+
+/// Asks all nodes at the same time, until `found` is true for one. It gets the node's number in the user's list, and
+/// its status.
+fn poll_until(cluster: &Cluster, limit: Duration, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
+    let (sender, receiver) = channel();
+    let start = Instant::now();
+    let mut polled = Vec::new();
+    for (node, address) in cluster.members() {
+        let (sender, address) = (sender.clone(), address.to_string());
+        let target = address.clone();
+        // Nobody waits for this thread if its answer comes too late.
+        let spawned = start_thread("status", move || _ = sender.send((node, connect(&target, limit))));
+        let why = spawned.map_or_else(|why| format!("not asked: {}", why.message()).into(), |_| Why::Silent.into());
+        polled.push(PolledNode { node, address, status: Err(why), connection: None, finished_in_time: false });
+    }
+    drop(sender);
+    // A little longer than each thread has, so that the reasons can arrive.
+    let deadline = Instant::now() + limit + Duration::from_millis(200);
+    while let Ok((node, result)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        let is_done = result.as_ref().is_ok_and(|(_, status)| is_wanted(node, status));
+        if let Some(entry) = polled.iter_mut().find(|entry: &&mut PolledNode| entry.node == node) {
+            entry.finished_in_time = result.is_ok() || start.elapsed() < limit.mul_f32(0.9);
+            entry.status = result.map(|(connection, status)| {
+                entry.connection = Some(connection);
+                status
+            });
+        }
+        if is_done {
+            break;
+        }
+    }
+    assign_node_ids(&mut polled);
+    polled
+}
+
+/// The user's list need not be in the order of the nodes, so each answer says which node it is. If the order is another
+/// one, a silent node gets one of the remaining names, and the error has its address.
+fn assign_node_ids(polled: &mut [PolledNode]) {
+    let answered: Vec<NodeId> = statuses_of(&*polled).map(|status| status.node).collect();
+    let in_order = polled.iter().all(|entry| entry.status.as_ref().map_or(true, |status| status.node == entry.node));
+    let mut unused_ids = (1..=MAX_CLUSTER_SIZE).map(NodeId).filter(|node| !answered.contains(node));
+    for PolledNode { node, address, status, .. } in polled {
+        match status {
+            Ok(status) => *node = status.node,
+            Err(_) if in_order => {}
+            Err(why) => {
+                *why = why.clone().at(address);
+                *node = unused_ids.next().unwrap_or(*node);
+            }
+        }
+    }
+}
+
+/// Connects to a node and asks for its status, which leaves no trace in its log.
+pub fn connect(address: &str, limit: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
+    let deadline = Instant::now() + limit;
+    let mut connection = Connection::open(address, limit)?;
+    match connection.request(&Request::Status, deadline.saturating_duration_since(Instant::now()))? {
+        Answer::Status(status) => Ok((connection, *status)),
+        other => Err(NoAnswer::from(&other)),
+    }
+}
+
+/// The nodes that are probably stopped.
+pub fn stopped(nodes: &[PolledNode]) -> Vec<NodeId> {
+    let is_stopped = |node: &&PolledNode| node.status.as_ref().is_err_and(|problem| problem.why.is_stopped());
+    nodes.iter().filter(is_stopped).map(|node| node.node).collect()
+}
+
+/// The status of each node that has answered.
+pub fn statuses_of<'a>(polled: impl IntoIterator<Item = &'a PolledNode>) -> impl Iterator<Item = &'a NodeStatus> {
+    polled.into_iter().filter_map(|entry| entry.status.as_ref().ok())
+}
+
+/// The leader, if one of these nodes says that it leads. A deposed leader may say so too: the newest term counts.
+pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
+    statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
+}
+
+/// Finds the cluster if the user has not said where it is. The nodes of Compose have names that can be guessed
+/// (`configured`, if `CLUSTER_SIZE` is set), and each node knows the cluster's size. In a container the names of stopped
+/// nodes do not resolve, so a size is assumed if no node answers; with `wait_for_startup` only after the timeout.
+/// Elsewhere such names mean that Compose does not run, but perhaps `client cluster` does.
+pub fn discover(configured: Option<Cluster>, timeout: Duration, wait_for_startup: bool) -> Result<Cluster, Failure> {
+    let is_container = container::in_container();
+    let of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);
+    let guesses = match &configured {
+        Some(configured) if is_container => return Ok(configured.clone()),
+        Some(configured) => configured.clone(),
+        None => of_size(MAX_CLUSTER_SIZE)?,
+    };
+    let deadline = Instant::now() + timeout;
+    loop {
+        let polled = poll_until(&guesses, DISCOVERY_TIMEOUT, |_, _| true);
+        let is_unresolved = |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == Why::NoSuchName);
+        if !is_container && polled.iter().all(is_unresolved) {
+            return discover_local(LOCAL_PORT, DISCOVERY_TIMEOUT.max(timeout / 10));
+        }
+        let size = statuses_of(&polled).next().map(|status| status.size);
+        if size.is_some() || !wait_for_startup || Instant::now() >= deadline {
+            return configured.map_or_else(|| of_size(size.unwrap_or(DEFAULT_SIZE)), Ok);
+        }
+        thread::sleep(DISCOVERY_TIMEOUT / 4);
+    }
+}
+
+/// The addresses of the nodes of `client cluster`.
+pub fn loopback_cluster(first: u16, size: u64) -> Result<Cluster, Failure> {
+    let addresses: Vec<_> = (u64::from(first)..).take(size as usize).map(|port| format!("127.0.0.1:{port}")).collect();
+    Cluster::parse_in_order(&addresses.join(",")).map_err(Failure::Usage)
+}
+
+/// Does a client on this machine find this `client cluster` without `--cluster`?
+pub fn is_discoverable(cluster: &Cluster) -> bool {
+    !container::in_container()
+        && loopback_cluster(LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
+}
+
+/// The `client cluster` on this machine whose node 1 has the port `first`. The next ports may belong to another
+/// cluster, so a node counts only at its own port.
+fn discover_local(first: u16, limit: Duration) -> Result<Cluster, Failure> {
+    let addresses = loopback_cluster(first, MAX_CLUSTER_SIZE)?;
+    let polled = poll_until(&addresses, limit, |expected, status| status.node == expected);
+    let is_at_own_port = |entry: &&PolledNode| addresses.address(entry.node) == Some(&entry.address);
+    match statuses_of(polled.iter().filter(is_at_own_port)).next() {
+        Some(status) => loopback_cluster(first, status.size),
+        None => Err(Failure::Failed(format!(
+            "no cluster found, so nothing was sent
+  node_1: name does not resolve
+  127.0.0.1:{first}: no `client cluster` is running
+help: with Docker, run `docker compose up`, then `docker exec lab client …`
+help: without Docker, run `client cluster` in another terminal. If it uses other
+      ports, set CLUSTER to the value that it prints"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    const STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
+                        leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
+                        peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9\n";
+
+    /// Says at a free port that it is node 1 of three.
+    fn spawn_fake_node_1() -> u16 {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        thread::spawn(move || {
+            for stream in listener.incoming().map_while(Result::ok) {
+                BufReader::new(&stream).read_line(&mut String::new()).unwrap();
+                (&stream).write_all(STATUS.as_bytes()).unwrap();
+            }
+        });
+        port
+    }
+
+    #[test]
+    fn local_discovery_requires_node_at_its_own_port() {
+        let found =
+            discover_local(spawn_fake_node_1(), DISCOVERY_TIMEOUT).unwrap_or_else(|why| panic!("{}", why.message()));
+        assert_eq!(found.size(), 3);
+        // This node 1 listens where a cluster from the port before it would have its node 2. So it belongs to another
+        // cluster.
+        let why = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
+        assert!(why.message().contains("`client cluster` in another terminal"), "{}", why.message());
+    }
+}

@@ -1,0 +1,88 @@
+//! Creates temporary directories that are deleted when the program exits, even after Ctrl-C or `kill -9`.
+//!
+//! The standard library cannot catch signals, so each directory is owned by a cleanup process: a child running this
+//! program in its own process group, where Ctrl-C does not reach it. The child creates the directory, waits for its
+//! standard input to close, and deletes the directory. It accepts no path, so it cannot delete anything else.
+
+use std::env;
+use std::fs;
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{self, PathBuf};
+use std::process::{Child, Stdio};
+use std::thread;
+use std::time::Duration;
+
+use raft_lab::program::again;
+use raft_lab::text::random::Random;
+
+use crate::net::thread::spawn_error;
+use crate::terminal::output::{Failure, print_line};
+
+/// The argument with which this program runs as a keeper.
+pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
+/// The keeper tries again after this time: after `kill -9` the nodes may still write into the folder for a moment.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_ATTEMPTS: usize = 60;
+
+/// A folder in the system's temporary folder.
+pub struct TempDir {
+    pub path: PathBuf,
+    cleanup_process: Child,
+}
+
+impl TempDir {
+    pub fn new() -> Result<TempDir, Failure> {
+        let mut command = again();
+        command.arg(CLEANUP_ARGUMENT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        // On Windows Ctrl-C ends the keeper too, and the folder stays.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        let mut cleanup_process = command.spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
+        let mut line = String::new();
+        let read = cleanup_process.stdout.take().map(|output| BufReader::new(output).read_line(&mut line));
+        let dir = TempDir { path: PathBuf::from(line.trim_end_matches('\n')), cleanup_process };
+        match read {
+            Some(Ok(_)) if dir.path.is_dir() => Ok(dir),
+            _ => Err(Failure::Failed(format!("cannot create a temporary directory: {}", line.trim_end()))),
+        }
+    }
+
+    /// Keeps the folder after the end of the program.
+    pub fn persist(mut self) {
+        let _ = self.cleanup_process.kill();
+    }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        // After this word the keeper tries only once to delete the folder, because nobody writes into it any more.
+        let _ = self.cleanup_process.stdin.take().map(|mut input| io::Write::write_all(&mut input, b"done"));
+        let _ = self.cleanup_process.wait();
+    }
+}
+
+/// Runs a keeper. It prints the path of the folder, or why there is none.
+pub fn run_cleanup_process() -> Result<(), Failure> {
+    let parent = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
+    let dir = parent.join(format!("raft-lab-{:016x}", Random::from_os().next_u64()));
+    // This fails if the name exists already.
+    let created = fs::create_dir_all(&parent).and_then(|()| fs::create_dir(&dir));
+    if let Err(error) = created {
+        return print_line(format_args!("cannot make {}: {error}", dir.display()));
+    }
+    // If this fails, the program has ended, and the input is closed, too.
+    let _ = print_line(dir.display());
+    let mut done_signal = Vec::new();
+    let _ = io::stdin().read_to_end(&mut done_signal);
+    for _ in 0..MAX_ATTEMPTS {
+        let _ = fs::remove_dir_all(&dir);
+        if !done_signal.is_empty() {
+            break;
+        }
+        thread::sleep(RETRY_DELAY);
+        if !dir.exists() {
+            break;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,239 @@
+//! Performs exactly-once writes and formats their errors. [`Changes`] decides which requests to send.
+
+use std::fmt;
+
+use raft_lab::session::change::Change;
+use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
+use raft_lab::session::endpoints::Whom;
+use raft_lab::session::exchange::Exchange;
+use raft_lab::session::question::Question;
+use raft_lab::text::{MAX_NUMBER, cut, number, plain, quote};
+use raft_lab::types::field::client_id;
+use raft_lab::types::{ClientId, EntryId, LOG_KEY, Session};
+use raft_lab::wire::client::{Answer, ErrorCode};
+
+use crate::net::leader::ClusterConnection;
+use crate::terminal::container::Runner;
+use crate::terminal::options::{Arguments, Options};
+use crate::terminal::output::Failure;
+use crate::terminal::shell::quote_word;
+
+/// How many characters of a change a message shows: enough to recognize it.
+const PREVIEW_CHARS: usize = 60;
+
+/// One line per change: `ok 2@1 "SET 5"`.
+pub fn summary(committed: &[CommittedChange]) -> String {
+    let mut lines = String::new();
+    for CommittedChange { id, change } in committed {
+        let id = id.map(|id| format!("{id} ")).unwrap_or_default();
+        lines.push_str(&format!("ok {id}"));
+        change.push(&mut lines);
+        lines.push('\n');
+    }
+    lines
+}
+
+/// The value of `--resume`: the session in which a program was cut off, like `17-9f3a01c2d4e5f607`. `+912` after it
+/// says that 912 changes were made in earlier sessions.
+#[derive(Clone, Copy)]
+pub struct Resume {
+    session: ClientId,
+    earlier_changes: u64,
+}
+
+impl Resume {
+    pub fn parse(text: &str) -> Option<Resume> {
+        let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
+        Some(Resume { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
+    }
+}
+
+impl fmt::Display for Resume {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.session)?;
+        if self.earlier_changes > 0 { write!(f, "+{}", self.earlier_changes) } else { Ok(()) }
+    }
+}
+
+/// Makes changes in one session, in order.
+pub struct Writer {
+    leader: ClusterConnection,
+    changes: Changes,
+    /// How many changes are made, with those of the program that this one resumes.
+    committed: u64,
+    /// Is called when a session begins, with the value for `--resume`. For callers that can read their input again from
+    /// the beginning.
+    pub on_session_opened: Option<fn(Resume)>,
+}
+
+impl Writer {
+    pub fn new(options: &Options, whom: Whom) -> Writer {
+        Writer {
+            leader: ClusterConnection::new(options, whom),
+            changes: Changes::default(),
+            committed: 0,
+            on_session_opened: None,
+        }
+    }
+
+    /// For changes that do not depend on each other.
+    pub fn independent(options: &Options, whom: Whom) -> Writer {
+        Writer { changes: Changes::independent(), ..Writer::new(options, whom) }
+    }
+
+    /// Goes on where another program was cut off. Returns how many changes the caller must leave out.
+    pub fn resume(&mut self, from: Resume) -> Result<u64, Failure> {
+        // This number is far ahead, so the store refuses it, and says which number it expects.
+        let session = Some(Session { client: from.session, seq: MAX_NUMBER });
+        let mut question = Question::new(Change::Append("".into()).request(session), |answer| {
+            matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
+        });
+        match self.leader.run(&mut question)?.end {
+            Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => {
+                (self.changes, self.committed) =
+                    Changes::resume_before(Session { client: from.session, seq: expected });
+                self.committed += from.earlier_changes;
+                Ok(self.committed)
+            }
+            expired => {
+                let text = if let Answer::Error { text, .. } = expired { text } else { expired.to_string() };
+                Err(Failure::Failed(format!(
+                    "--resume {from}: the session has expired ({text}); nothing was appended\nhelp: find the last \
+                     appended line with `{}` or `get`, and append the rest",
+                    self.leader.options.runner().client_command("log")
+                )))
+            }
+        }
+    }
+
+    /// With `--node N` only that node; otherwise the leader, whichever node that is.
+    pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
+        Ok(Writer::new(options, options.node(arguments)?.map_or(Whom::Leader, Whom::OneAsLeader)))
+    }
+
+    /// Does it ask these nodes, with this time-out?
+    pub fn is_for(&self, options: &Options, whom: Whom) -> bool {
+        self.leader.route.whom == whom && self.leader.options.timeout == options.timeout
+    }
+
+    /// Makes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store has
+    /// forgotten that.
+    pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {
+        self.push(change);
+        let mut committed = Vec::new();
+        self.advance(&mut committed)?;
+        Ok(committed.pop().and_then(|committed| committed.id))
+    }
+
+    /// May a copy of the first unfinished change still be committed?
+    pub fn may_be_committed(&self) -> bool {
+        self.changes.may_be_committed()
+    }
+
+    /// How many changes are not committed yet.
+    pub fn pending(&self) -> usize {
+        self.changes.waiting()
+    }
+
+    /// Takes one more change. There is room for `WINDOW` at a time.
+    pub fn push(&mut self, change: Change) {
+        if self.pending() == 0 {
+            self.leader.begin_request();
+        }
+        self.changes.push(change);
+    }
+
+    /// Sends what was not sent yet, and waits for at least one answer. Committed changes go into `committed`, also before a
+    /// failure.
+    pub fn advance(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
+        // The time since the last call does not count: the caller may have waited for its input, or its output.
+        self.leader.restart_timeout();
+        let mut outcome = self.leader.run(&mut self.changes).map(Some);
+        while let Some(next) = outcome.map_err(|failure| self.unconfirmed_error(failure.message()))? {
+            self.handle_outcome(next, committed)?;
+            outcome = match committed.is_empty() {
+                true => self.leader.run(&mut self.changes).map(Some),
+                false => self.leader.try_receive(&mut self.changes),
+            };
+        }
+        self.leader.restart_timeout();
+        Ok(())
+    }
+
+    fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
+        match outcome {
+            Outcome::SessionOpened(session) => self
+                .on_session_opened
+                .iter()
+                .for_each(|callback| callback(Resume { session, earlier_changes: self.committed })),
+            Outcome::Committed(change) => {
+                self.committed += 1;
+                committed.push(change);
+            }
+            Outcome::Full(change, text) => {
+                let why = format!("not done: {}: {text}", preview(&change));
+                return Err(Failure::Refused(match self.changes.possibly_appended() {
+                    0 => why,
+                    more => format!("{why}; {more} of the following writes may still be committed"),
+                }));
+            }
+            Outcome::SessionExpired(change, text) if self.changes.has_lost_writes() => {
+                return Err(self.unconfirmed_error(&format!(
+                    "{text}. Its data was restored from a backup, or replaced\nhelp: run `{}` to see what is \
+                     missing, and write it again",
+                    check_command(&change, self.leader.options.runner())
+                )));
+            }
+            Outcome::SessionExpired(change, _) => {
+                return Err(self.unconfirmed_error(&format!(
+                    "it may have been sent before, and the cluster no longer knows the session; help: check with `{}` \
+                     whether it was applied before you send it again",
+                    check_command(&change, self.leader.options.runner())
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// The error that says which changes are not confirmed, whether they may still be committed, and `why`.
+    fn unconfirmed_error(&self, why: &str) -> Failure {
+        let Some(first) = self.changes.first() else { return Failure::Failed(why.to_string()) };
+        let others = match self.pending() - 1 {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        let accepted = if self.may_be_committed() { self.changes.possibly_appended() } else { 0 };
+        let status = match (accepted, self.pending()) {
+            (0, 1) => "no node accepted it, so it is not in the log".to_string(),
+            (0, _) => "no node accepted them, so they are not in the log".to_string(),
+            (1, 1) => "it may still be committed".to_string(),
+            (accepted, total) => format!("{accepted} of {total} may still be committed"),
+        };
+        let outcome = if accepted == 0 { "not written" } else { "not confirmed" };
+        Failure::Failed(format!("{outcome}: {}{others} ({status}): {why}", preview(first)))
+    }
+}
+
+/// The change as an error message shows it: the first [`PREVIEW_CHARS`] characters.
+fn preview(change: &Change) -> String {
+    match change {
+        Change::Append(text) => quote(&cut(text, PREVIEW_CHARS)),
+        Change::Write(_) => {
+            let mut text = String::new();
+            change.push(&mut text);
+            cut(&text, PREVIEW_CHARS)
+        }
+    }
+}
+
+/// The command that shows whether the change was made.
+fn check_command(change: &Change, runner: Runner) -> String {
+    match change {
+        Change::Write(write) if &*write.key != LOG_KEY => {
+            // A key may hold control characters: a terminal must not get them.
+            let key = if plain(&write.key) == *write.key { quote_word(&write.key) } else { quote(&write.key) };
+            runner.client_command(&format!("get {key}"))
+        }
+        _ => runner.client_command("log"),
+    }
+}

@@ -1,0 +1,44 @@
+//! Builds HTTP responses with a JSON body.
+
+use raft_lab::http::Response;
+use raft_lab::types::NodeId;
+
+use crate::terminal::json::{Json, members};
+use crate::terminal::output::Failure;
+
+/// A response with a JSON body on one line.
+pub fn json(status: u16, body: impl Into<Json>) -> Response {
+    json_text(status, format!("{}\n", body.into()))
+}
+
+/// The same for people: each member of the object has a line.
+pub fn pretty_json(status: u16, body: &Json) -> Response {
+    json_text(status, format!("{body:#}\n"))
+}
+
+fn json_text(status: u16, body: String) -> Response {
+    Response::new(status, body)
+        .with("Content-Type", "application/json")
+        .with("Cache-Control", "no-store")
+        .with("X-Content-Type-Options", "nosniff")
+}
+
+/// `{"error": why}`.
+pub fn error(status: u16, reason: impl Into<String>) -> Response {
+    json(status, members! { error: Json::String(reason.into()) })
+}
+
+/// The error for a change that is not confirmed. `may_still_happen`: the nodes may still make it.
+pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
+    if let Failure::Refused(reason) = failure {
+        return error(507, reason);
+    }
+    json(503, members! { error: failure.message(), may_still_happen: may_still_happen }).with("Retry-After", 1)
+}
+
+/// The node of this port does not answer.
+pub fn node_down(node: NodeId, reason: &str) -> Response {
+    let error =
+        format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node");
+    json(503, members! { error: error, node: Json::string(node), why: reason }).with("Retry-After", 1)
+}

@@ -1,0 +1,307 @@
+//! The test harness of a scenario: collects the nodes' log lines, injects faults, and waits for conditions by polling
+//! them, instead of relying on fixed delays.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use raft_lab::event::{Event, Fact};
+use raft_lab::types::{NodeId, Term};
+use raft_lab::wire::client::NodeStatus;
+use raft_lab::wire::fault::Fault;
+
+use super::narrator::{Narrator, truncate_line};
+use super::nodes::ScenarioNodes;
+use crate::net::connection::Connection;
+use crate::net::faults::{active_faults, heal, send_faults};
+use crate::net::feed::{FeedItem, WatchedLine};
+use crate::net::status;
+use crate::terminal::options::{Audience, Options};
+use crate::terminal::output::Failure;
+
+/// How often a condition is checked.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
+/// How long one question to a node may take.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a condition may take. No condition waits for an election timer.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The answers to clients are kept as lines, too, under this ID. No node has it.
+pub const CLIENT_ID: NodeId = NodeId(0);
+/// The most lines that a scenario may hear.
+const MAX_LINES: usize = 500_000;
+
+/// Why a scenario ends early.
+pub enum PlayError {
+    /// A claim does not hold, and why.
+    ClaimViolated(String),
+    /// The scenario could not be played.
+    Failed(Failure),
+}
+
+impl From<Failure> for PlayError {
+    fn from(failure: Failure) -> PlayError {
+        PlayError::Failed(failure)
+    }
+}
+
+pub type PlayResult<T = ()> = Result<T, PlayError>;
+
+/// The index of a line in [`Harness::received`].
+pub type LineIndex = usize;
+
+pub struct Harness {
+    pub narrator: Narrator,
+    /// The heartbeat interval of the nodes.
+    pub heartbeat_interval: Duration,
+    /// A leader steps down if no majority has answered for this long (check-quorum). `None`: it does not.
+    pub check_quorum_timeout: Option<Duration>,
+    /// The addresses of the nodes, and how long to wait for a condition.
+    pub options: Options,
+    pub cluster_nodes: ScenarioNodes,
+    /// All lines, in the order of their arrival.
+    received: Vec<(NodeId, WatchedLine)>,
+    /// The nodes that do not run, and how many lines there were before they died.
+    pub dead: BTreeMap<NodeId, LineIndex>,
+}
+
+impl Harness {
+    pub fn new(cluster_nodes: ScenarioNodes, narrator: Narrator, heartbeat_interval: Duration) -> Harness {
+        let options =
+            Options { cluster: cluster_nodes.cluster.clone(), timeout: WAIT_TIMEOUT, audience: Audience::Terminal };
+        Harness {
+            narrator,
+            heartbeat_interval,
+            check_quorum_timeout: None,
+            options,
+            cluster_nodes,
+            received: Vec::new(),
+            dead: BTreeMap::new(),
+        }
+    }
+
+    fn all(&self) -> impl Iterator<Item = NodeId> {
+        self.options.cluster.members().map(|(node, _)| node)
+    }
+
+    pub fn running(&self) -> Vec<NodeId> {
+        self.all().filter(|node| !self.dead.contains_key(node)).collect()
+    }
+
+    pub fn address(&self, node: NodeId) -> &str {
+        self.options.cluster.address(node).unwrap_or_default()
+    }
+
+    // ---- hear ----------------------------------------------------------------------------------
+
+    /// Takes the lines that have arrived. Returns the index of the next one.
+    pub fn checkpoint(&mut self) -> PlayResult<LineIndex> {
+        self.receive(Duration::ZERO)?;
+        Ok(self.received())
+    }
+
+    /// How many lines there are.
+    pub fn received(&self) -> LineIndex {
+        self.received.len()
+    }
+
+    /// Takes all lines that have arrived, and waits at most `limit` for the first.
+    fn receive(&mut self, timeout: Duration) -> PlayResult {
+        let mut timeout = timeout;
+        while let Some(received) = self.cluster_nodes.receive(timeout) {
+            timeout = Duration::ZERO;
+            match received {
+                FeedItem::Line(node, line) => self.received.push((node, line)),
+                FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
+                // A line that is no event. `verify` takes it for one that was cut off, and so accepts that lines are
+                // missing.
+                FeedItem::Disconnected(node, _) => {
+                    self.received
+                        .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was not heard from here on"))));
+                }
+                FeedItem::Exited(node, _) => {
+                    if let Some(exit_reason) = self.cluster_nodes.reap_exited(node) {
+                        let last = self.received.iter().rev().find(|(source, _)| *source == node);
+                        let last = last.map_or("no line was received".to_string(), |(_, line)| truncate_line(line));
+                        return Err(Failure::Failed(format!("{node} {exit_reason}; its last line: {last}")).into());
+                    }
+                }
+            }
+            if self.received.len() > MAX_LINES {
+                return Err(Failure::Failed(format!("the nodes logged more than {MAX_LINES} lines")).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the lines that arrive within this time.
+    pub fn receive_for(&mut self, time: Duration) -> PlayResult {
+        let end = Instant::now() + time;
+        while let Some(left) = end.checked_duration_since(Instant::now()) {
+            self.receive(left)?;
+        }
+        Ok(())
+    }
+
+    /// The lines from this index on, in the form that claims check.
+    pub fn lines_since(&self, since: LineIndex) -> impl Iterator<Item = (LineIndex, Option<&Event>, &str)> + Clone {
+        let lines = self.received.iter().enumerate().skip(since);
+        let is_known =
+            |(_, (source, line)): &(LineIndex, &(NodeId, WatchedLine))| *source == CLIENT_ID || line.event().is_some();
+        lines.filter(is_known).map(|(at, (_, line))| (at, line.event(), line.text()))
+    }
+
+    pub fn text(&self, at: LineIndex) -> &str {
+        self.received[at].1.text()
+    }
+
+    /// The first event of this node for which `is` is true, from this index on.
+    pub fn find(&self, node: NodeId, since: LineIndex, predicate: impl Fn(&Event) -> bool) -> Option<LineIndex> {
+        let mut events = self.lines_since(since).filter_map(|(at, event, _)| Some((at, event?)));
+        events.find(|(_, event)| event.node == node && predicate(event)).map(|(at, _)| at)
+    }
+
+    pub fn print_lines(&self, mut lines: Vec<LineIndex>) -> PlayResult {
+        lines.sort_by_key(|at| (self.received[*at].1.event().map(|event| event.at), *at));
+        Ok(self.narrator.lines(&lines.iter().map(|at| &self.received[*at].1).collect::<Vec<_>>())?)
+    }
+
+    // ---- ask -----------------------------------------------------------------------------------
+
+    /// Waits until `attempt` has a result. `what` names the condition in the error after the time-out.
+    pub fn wait_for<T>(&mut self, what: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
+        let deadline = Instant::now() + self.options.timeout;
+        loop {
+            // After the deadline it looks a last time: the line may have come while this thread was not running.
+            let timed_out = Instant::now() > deadline;
+            self.receive(POLL_INTERVAL)?;
+            match poll(self) {
+                Some(found) => return Ok(found),
+                None if timed_out => return Err(Failure::Failed(format!("timed out waiting for {what}")).into()),
+                None => {}
+            }
+        }
+    }
+
+    /// A node's status; `None` if it does not answer.
+    fn status(&self, node: NodeId) -> Option<NodeStatus> {
+        status::connect(self.address(node), REQUEST_TIMEOUT).ok().map(|(_, status)| status)
+    }
+
+    /// The status of these nodes; `None` if one of them does not answer.
+    pub fn statuses(&self, nodes: &[NodeId]) -> Option<Vec<NodeStatus>> {
+        nodes.iter().map(|node| self.status(*node)).collect()
+    }
+
+    /// The leader and its term, once all running nodes follow it.
+    pub fn leader(&self) -> Option<(NodeId, Term)> {
+        let statuses = self.statuses(&self.running())?;
+        let leader = status::leader(&statuses)?;
+        let follows = |status: &NodeStatus| status.leader == Some(leader.node) && status.term == leader.term;
+        statuses.iter().all(follows).then_some((leader.node, leader.term))
+    }
+
+    /// Waits until no running node has heard a leader, or as leader a majority, for this long.
+    pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
+        let (nodes, what) = (self.running(), format!("{} s without a message of a leader", duration.as_secs_f64()));
+        let is_over = |status: &NodeStatus| status.heard.is_none_or(|received| received > duration);
+        self.wait_for(&what, &|harness| harness.statuses(&nodes)?.iter().all(is_over).then_some(()))
+    }
+
+    // ---- act -----------------------------------------------------------------------------------
+
+    /// Sends faults to nodes. An error: one of them has not carried them out.
+    pub fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<(), Failure> {
+        let mut results = send_faults(&self.options, faults).into_iter();
+        let Some((node, Err(error))) = results.find(|(_, results)| results.is_err()) else { return Ok(()) };
+        let help = error.why.is_stopped().then(|| format!("; help: {}", self.options.runner().start_hint(&[node])));
+        Err(Failure::Failed(format!("{node}: {error}{}", help.unwrap_or_default())))
+    }
+
+    /// Ends the faults of all running nodes.
+    pub fn heal(&self) -> Result<(), Failure> {
+        let heal: Vec<_> = self.running().into_iter().map(|node| (node, vec![Fault::Heal])).collect();
+        self.send_faults(&heal)
+    }
+
+    /// Kills nodes as `kill -9` does. If the user named the cluster, each starts again by itself after this time.
+    pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> PlayResult {
+        for node in nodes {
+            let died_at = self.checkpoint()?;
+            match self.cluster_nodes.is_temporary() {
+                true => self.cluster_nodes.kill(*node),
+                false => self.send_faults(&[(*node, vec![Fault::Crash { back_after }])])?,
+            }
+            self.dead.insert(*node, died_at);
+        }
+        // `cast.has` is true until the last line of the process has come.
+        let has_exited = |harness: &Harness, node: &NodeId| {
+            !harness.cluster_nodes.has_process(*node) && harness.status(*node).is_none()
+        };
+        self.wait_for("the killed nodes to exit", &|harness| {
+            nodes.iter().all(|node| has_exited(harness, node)).then_some(())
+        })
+    }
+
+    /// Starts dead nodes, with their old disks.
+    pub fn start(&mut self, nodes: &[NodeId]) -> PlayResult {
+        nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
+        let started = |event: &Event| matches!(event.fact, Fact::Start { .. });
+        self.wait_for("the restarted nodes to answer", &|harness| {
+            harness.statuses(nodes)?;
+            nodes.iter().try_for_each(|node| harness.find(*node, *harness.dead.get(node)?, started).map(drop))
+        })?;
+        self.dead.retain(|node, _| !nodes.contains(node));
+        Ok(())
+    }
+
+    /// Starts all own nodes for the first time. In a given cluster it ends the faults of an earlier play.
+    pub fn set_up(&mut self) -> PlayResult {
+        let nodes = self.running();
+        if !self.cluster_nodes.is_temporary() {
+            let faults = |node| active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
+            let is_healthy = |node: &NodeId| faults(*node).is_some_and(|active_faults| active_faults.is_empty());
+            return if nodes.iter().all(is_healthy) { Ok(()) } else { Ok(self.heal()?) };
+        }
+        nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
+        self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes)).map(drop)
+    }
+
+    /// Waits until all running nodes are in one term, follow the leader if there is one, and have all entries. Right
+    /// after a partition they do not, and without their timers they never would.
+    pub fn wait_until_caught_up(&mut self) -> PlayResult {
+        let nodes = self.running();
+        let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;
+        let log_end = |status: &NodeStatus| (status.last.term, status.last.index);
+        let newest = statuses.iter().map(log_end).max().unwrap_or_default();
+        let have_caught_up = |all: &[NodeStatus]| {
+            let leader = status::leader(all).map(|leader| leader.node);
+            let follows = |node_status: &NodeStatus| leader.is_none() || node_status.leader == leader;
+            all.iter().all(|node_status| {
+                node_status.term == all[0].term && log_end(node_status) >= newest && follows(node_status)
+            })
+        };
+        if have_caught_up(&statuses) {
+            return Ok(());
+        }
+        self.heal()?;
+        self.wait_for("all nodes to catch up", &|harness| harness.statuses(&nodes).filter(|all| have_caught_up(all)))
+            .map(drop)
+    }
+
+    /// Ends own nodes, and heals given ones. Returns all lines of each node.
+    pub fn tear_down(mut self) -> (Narrator, BTreeMap<NodeId, String>) {
+        if !self.cluster_nodes.is_temporary() {
+            heal(&self.options);
+        }
+        let nodes: Vec<NodeId> = self.all().collect();
+        nodes.iter().for_each(|node| self.cluster_nodes.kill(*node));
+        // A failure here must not hide the result of the scenario.
+        let _ = self.wait_for("the nodes to exit", &|harness| {
+            nodes.iter().all(|node| !harness.cluster_nodes.has_process(*node)).then_some(())
+        });
+        let mut logs: BTreeMap<NodeId, String> = BTreeMap::new();
+        for (node, line) in self.received.iter().filter(|(node, _)| *node != CLIENT_ID) {
+            logs.entry(*node).or_default().push_str(&format!("{}\n", line.text()));
+        }
+        (self.narrator, logs)
+    }
+}

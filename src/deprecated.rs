@@ -1,0 +1,72 @@
+//! The old names of renamed public methods, so that programs written against a release still compile.
+
+use std::io::Read;
+use std::time::Duration;
+
+use crate::disk::{DiskError, LogEnd, Sealed, SnapshotFile, Wal};
+use crate::event::repeats::Complaints;
+use crate::http::{Head, HttpError};
+use crate::policy::{Flow, LogFiles, Window};
+use crate::raft::{Raft, log::Log};
+use crate::requests::{Asked, Requests};
+use crate::store::Store;
+#[cfg(feature = "client")]
+use crate::tools::{play::Direction, play::Entries, play::Line, play::Members, session::changes::Changes};
+use crate::trust::{DiskEntries, Standing, Trust};
+use crate::types::{Command, Disk, DiskId, Entry, Hello, Identity, Index, NodeId, Record, message::Message};
+use crate::wire::{client::Request, lines::LineReader, slots::Slot};
+
+/// `Type::old => new(receiver, parameters) -> Result;` defines the hidden, deprecated method `old`, which calls `new`.
+macro_rules! renamed {
+    ($($type:ident $(<$generic:ident $(: $bound:ident)?>)? ::$old:ident => $new:ident $(<$life:lifetime>)?
+        ($receiver:ty $(, $name:ident: $parameter:ty)*) $(-> $result:ty)?;)+) => {$(
+        impl $(<$generic $(: $bound)?>)? $type $(<$generic>)? {
+            #[doc(hidden)]
+            #[deprecated = concat!("renamed to `", stringify!($new), "`")]
+            pub fn $old $(<$life>)? (self: $receiver $(, $name: $parameter)*) $(-> $result)? {
+                self.$new($($name),*)
+            }
+        }
+    )+};
+}
+
+renamed! {
+    Complaints::say => report(&mut Self, now: Duration, key: &str, text: &str) -> Option<String>;
+    Flow::broke => shrink_batch_limit(&mut Self);
+    Flow::carried => grow_batch_limit(&mut Self);
+    Flow::portion => next_batch<'a>(&Self, entries: impl Iterator<Item = &'a Entry>, is_probe: bool, window: Window)
+        -> (Vec<Entry>, usize);
+    Head::all => header_values<'a>(&'a Self, name: &'a str) -> impl Iterator<Item = &'a str>;
+    Head::one => single_header<'a>(&'a Self, name: &'a str) -> Result<Option<&'a str>, HttpError>;
+    LineReader<R: Read>::begun => buffered(&Self) -> &[u8];
+    Log::about_disks => disk_entries(&Self) -> &DiskEntries;
+    Log::is_vital_under_way => has_unsynced_metadata(&Self) -> bool;
+    Log::writing => start_batch(&mut Self, records: &[Record]) -> u64;
+    LogFiles::are_long => is_snapshot_due(&Self, bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool;
+    Raft::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
+    Raft::heard => time_since_contact(&Self) -> Option<Duration>;
+    Raft::seal_due => snapshot_due(&Self, files: &LogFiles) -> Option<Index>;
+    Requests<C>::take => submit(&mut Self, request: Request, client: C, now: Duration) -> Asked<C>;
+    Slot::busy => mark_busy(&Self) -> bool;
+    Slot::idle => mark_idle(&Self);
+    SnapshotFile::prove => verify(&Self) -> Result<(), String>;
+    Store::goes_on_from => descends_from<'a>(&Self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool;
+    Trust::adopt => update_identity(&mut Self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>>;
+    Trust::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
+    Trust::committed => identity_after_commit(&Self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity>;
+    Trust::forget => on_disconnect(&mut Self, peer: NodeId);
+    Trust::hear => check_sender(&mut Self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing;
+    Trust::met => trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
+    Trust::names => disks_to_register(&Self, log: &DiskEntries) -> Option<Command>;
+    Trust::refused => on_refusal(&mut Self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)>;
+    Wal::note_committed => save_commit(&mut Self, end: LogEnd);
+    Wal::seal => rotate(&mut Self, opening: &[Record], store: Store) -> Result<Sealed, DiskError>;
+}
+
+#[cfg(feature = "client")]
+renamed! {
+    Changes::taken => possibly_appended(&Self) -> usize;
+    Entries::ask => record_write(&mut Self, node: NodeId, command: &Command, strings: Vec<std::sync::Arc<str>>);
+    Line<C>::wrong => error_message(&Self, why: &str) -> String;
+    Members::apart => partition_links(Self, text: &str) -> Result<Vec<Direction>, String>;
+}

@@ -1,0 +1,179 @@
+//! Serves a client connection: forwards its requests to the raft loop and returns the replies in order.
+//!
+//! Write requests are pipelined. The raft loop sends their replies itself while this thread reads the next line, so
+//! writes that arrive during a sync form one batch. Any other request first waits for the replies to earlier writes,
+//! because it may depend on them. Its reply may be a long page, and is sent by this thread.
+//!
+//! On malformed input, the client gets one `error` line that states what was expected, and the connection is closed.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::deadline_reader::DeadlineReader;
+use super::inbound::{Connection, ReplyChannel};
+use super::permits::Permit;
+use crate::event::mark::Mark;
+use crate::event::paint;
+use crate::node::answers::ReplyWriter;
+use crate::node::answers::reply::Reply;
+use crate::node::inbox::{Incoming, ReplyTo};
+use crate::node::limits::{
+    CLIENT_WRITE_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL,
+};
+use crate::node::sockets::{is_transient, write_with_retry};
+use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
+use crate::wire::lines::{Line, LineError, LineReader};
+use crate::wire::linger::linger;
+use crate::wire::timers;
+
+pub struct Client<'a> {
+    conn: &'a Connection,
+    /// Sends the replies to write requests.
+    writer: Arc<ReplyWriter>,
+    reply_channel: ReplyChannel,
+    /// Output not yet written to the socket.
+    text: String,
+    /// Held while a page is being requested and sent.
+    permit: Option<Permit>,
+}
+
+impl<'a> Client<'a> {
+    pub fn new(conn: &'a Connection, writer: Arc<ReplyWriter>) -> Client<'a> {
+        Client { conn, writer, reply_channel: ReplyChannel::new(), text: String::new(), permit: None }
+    }
+
+    /// Serves the client until the connection closes.
+    pub fn serve(mut self, reader: &mut LineReader<DeadlineReader>) {
+        while self.handle_next_line(reader).is_ok() {}
+        let _ = self.writer.wait_until_flushed();
+        linger(&self.conn.stream);
+    }
+
+    /// Reads and handles one request. An error closes the connection.
+    fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<()> {
+        let line = reader.read();
+        self.conn.node.gate.wait_if_paused();
+        let reason = match line {
+            Ok(Line::Complete(line)) => return self.dispatch(line),
+            Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Err(LineError::Io(error)) if !is_transient(&error) => return Err(error),
+            Err(LineError::Io(_)) => format!("timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs()),
+            Err(cut @ LineError::Cut) => cut.to_string(),
+            Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
+        };
+        // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway, but reject a change: a
+        // truncated line could have a different meaning.
+        let is_read_only = |line: &&str| {
+            ["help", timers::REQUEST].contains(line) || Request::decode(line).is_ok_and(|request| !request.is_change())
+        };
+        match str::from_utf8(reader.buffered()).ok().filter(is_read_only) {
+            Some(line) => self.dispatch(line).and(Err(io::ErrorKind::UnexpectedEof.into())),
+            None => self.reject(Answer::error(ErrorCode::BadRequest, &reason)),
+        }
+    }
+
+    fn dispatch(&mut self, line: &str) -> io::Result<()> {
+        match line.trim() {
+            // Ignore blank lines from interactive users.
+            "" => return Ok(()),
+            "help" => return self.reply(&mut Answer::Help.into()),
+            timers::REQUEST => {
+                self.writer.wait_until_flushed()?;
+                self.text = timers::response(self.conn.node.election_timeout);
+                return self.flush(Instant::now());
+            }
+            _ => {}
+        }
+        match Request::decode(line) {
+            Ok(request @ (Request::Append { .. } | Request::Write { .. })) => {
+                let reply = ReplyTo::Loop(self.writer.next_request_number()?, self.writer.clone());
+                self.conn.node.inbox.push(Incoming::Request { request, reply });
+                Ok(())
+            }
+            Ok(Request::Watch { past, marks }) => self.watch(past, marks),
+            Ok(query) => self.query(query),
+            Err(error) => self.reject(Answer::refusing(line, &error)),
+        }
+    }
+
+    /// Sends a non-pipelined request to the raft loop and writes the reply.
+    fn query(&mut self, request: Request) -> io::Result<()> {
+        self.writer.wait_until_flushed()?;
+        let budgets = &self.conn.budgets;
+        if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
+            let pages = if local { &budgets.local_pages } else { &budgets.confirmed_pages };
+            self.permit = pages.acquire(PAGE_PERMIT_TIMEOUT);
+            if self.permit.is_none() {
+                let text = "too many large reads at the same time; try again later";
+                return self.reply(&mut Answer::error(ErrorCode::Busy, text).into());
+            }
+        }
+        let mut reply = self.conn.call(request, &self.reply_channel)?;
+        let result = self.reply(&mut reply);
+        self.permit = None;
+        if let Reply::FaultAck(written) = reply {
+            // The raft loop may have timed out already.
+            let _ = written.send(());
+        }
+        result
+    }
+
+    /// Logs an invalid request and sends the error reply. Always returns an error, which closes the connection.
+    fn reject(&mut self, answer: Answer) -> io::Result<()> {
+        if let Answer::Error { text, .. } = &answer {
+            self.conn.log_error(format!("{} sent an invalid request: {text}; connection closed", self.conn.address));
+        }
+        self.reply(&mut answer.into())?;
+        Err(io::ErrorKind::InvalidData.into())
+    }
+
+    /// Writes a reply after all earlier replies.
+    fn reply(&mut self, reply: &mut Reply) -> io::Result<()> {
+        self.writer.wait_until_flushed()?;
+        let since = Instant::now();
+        reply.try_for_each_line(|answer| {
+            answer.encode(&mut self.text);
+            self.text.push('\n');
+            if self.text.len() >= REPLY_FLUSH_BYTES { self.flush(since) } else { Ok(()) }
+        })?;
+        self.flush(since)?;
+        // Release the memory of a large reply, since the client may now stay idle.
+        self.text.shrink_to(4096);
+        Ok(())
+    }
+
+    /// Writes the buffered part of a reply that was started at `since`. Fails if the client stops reading, or reads a
+    /// page too slowly while others are waiting for a permit.
+    fn flush(&mut self, since: Instant) -> io::Result<()> {
+        write_with_retry(&self.conn.stream, &self.text, |stalled| {
+            let has_waiters = || self.permit.as_ref().is_some_and(Permit::has_waiters);
+            stalled < CLIENT_WRITE_TIMEOUT && (since.elapsed() <= PAGE_WRITE_TIMEOUT || !has_waiters())
+        })?;
+        self.text.clear();
+        Ok(())
+    }
+
+    /// Streams log lines until the watcher disconnects or falls too far behind.
+    fn watch(&mut self, past: bool, marks: bool) -> io::Result<()> {
+        self.writer.wait_until_flushed()?;
+        let node = &self.conn.node;
+        let (mut watcher, past) = node.log.watch(past);
+        Answer::Watching { node: node.id, past }.encode(&mut self.text);
+        self.text.push('\n');
+        let mut lines = Vec::new();
+        while self.flush(Instant::now()).is_ok() {
+            if !watcher.read(&mut lines) {
+                let _ = self.conn.stream.set_write_timeout(Some(WRITE_POLL_INTERVAL));
+                let text = "this watcher is too slow and has missed lines, or there are too many watchers";
+                self.conn.write_error(ErrorCode::Busy, text);
+                break;
+            }
+            for line in paint::without_colors(&String::from_utf8_lossy(&lines)).lines() {
+                self.text.push_str(if marks { line } else { Mark::strip(line) });
+                self.text.push('\n');
+            }
+        }
+        Err(io::ErrorKind::ConnectionAborted.into())
+    }
+}

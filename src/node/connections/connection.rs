@@ -1,0 +1,204 @@
+//! The thread that serves one inbound connection. A connection that starts with `hello` is from a peer, and any other
+//! is from a client.
+//!
+//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the sender gets
+//! one `error` line that states what was expected, and the connection is closed.
+
+use std::io::Write;
+use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::client::Client;
+use super::deadline_reader::DeadlineReader;
+use super::inbound::{Connection, NO_SLOT_MESSAGE};
+use super::lab_client;
+use crate::http;
+use crate::node::answers::ReplyWriter;
+use crate::node::inbox::Incoming;
+use crate::node::limits::{ARRIVING_INTERVAL, WRITE_POLL_INTERVAL};
+use crate::node::peers::link::{ConnectOutcome, hello_line};
+use crate::raft::ready::Input;
+use crate::types::Hello;
+use crate::wire::MAX_REQUEST_BYTES;
+use crate::wire::client::ErrorCode;
+use crate::wire::lines::{Line, LineError, LineReader};
+use crate::wire::linger::linger;
+use crate::wire::peer::{arriving_term, decode, decode_hello};
+use crate::wire::slots::Slot;
+
+/// Serves a connection until it closes. If `slot` is `None`, all client slots are taken and only a peer is accepted.
+/// `client_counter` is dropped after a peer's handshake, because peers do not count against the client limit.
+pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
+    let (node, stream) = (&conn.node, &conn.stream);
+    let peers_only = slot.is_none();
+    let configured = stream.set_nodelay(true).and_then(|()| stream.set_write_timeout(Some(WRITE_POLL_INTERVAL)));
+    if configured.is_err() {
+        return;
+    }
+    let unanswered = slot.as_ref().map(|slot| slot.unanswered.clone()).unwrap_or_default();
+    let mut reader =
+        LineReader::within(DeadlineReader::new(stream, slot), MAX_REQUEST_BYTES, &conn.budgets.line_memory);
+    while let Ok(false) = reader.advance() {}
+    if http::begins(reader.buffered())
+        && let Some(slot) = reader.stream().take_slot()
+    {
+        let prefix = reader.buffered().to_vec();
+        drop(reader);
+        return lab_client::serve(conn, prefix, &slot);
+    }
+    node.gate.wait_if_paused();
+    if reader.has_line() && reader.buffered().split(|byte| b" \r\n".contains(byte)).next() == Some(b"hello") {
+        match handshake(conn, &mut reader) {
+            Ok(Some(hello)) => {
+                drop(client_counter);
+                reader.stream().switch_to_peer();
+                reader.trust();
+                serve_peer(conn, &mut reader, hello);
+            }
+            // The peer has disconnected, or a fault has cut the link. Send no reply.
+            Ok(None) => {}
+            Err((code, text)) => reject_hello(conn, code, &text),
+        }
+    } else if peers_only {
+        conn.refuse(NO_SLOT_MESSAGE);
+        linger(stream);
+    } else if let Ok(writer) = ReplyWriter::new(stream.clone(), node.gate.clone(), unanswered) {
+        Client::new(conn, writer).serve(&mut reader);
+    }
+}
+
+/// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
+/// cut the link.
+fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, (ErrorCode, String)> {
+    let node = &conn.node;
+    let hello = match reader.read() {
+        Ok(Line::Complete(line)) => decode_hello(line).map_err(|error| error.to_string()),
+        Ok(Line::End) => return Ok(None),
+        Err(error) => Err(error.to_string()),
+    };
+    let hello = hello.map_err(|reason| (ErrorCode::BadRequest, reason))?;
+    let (own_id, size) = (node.id, node.cluster.size());
+    let not_member = |reason| Err((ErrorCode::NotThisCluster, reason));
+    if hello.size != size {
+        return not_member(format!(
+            "this cluster has {size} nodes, not {}; help: use the same settings on all nodes",
+            hello.size
+        ));
+    }
+    if hello.node == own_id {
+        return not_member(format!("this is {own_id} itself; help: give each node its own number and address"));
+    }
+    let Some(link) = node.links.get(&hello.node) else {
+        return not_member(node.cluster.no_member(hello.node));
+    };
+    if link.faults().is_cut() {
+        return Ok(None);
+    }
+    let own_hello = link.hello();
+    if let Some(text) = hello.other_cluster(&own_hello) {
+        return Err((ErrorCode::OtherIdentity, text));
+    }
+    if let Some(other) = link.conflicting_process(&hello) {
+        let text = format!(
+            "two processes claim to be {}: one at {} with disk {}, one at {} with disk {}; help: stop one of them",
+            hello.node, other.address, other.hello.disk.id, conn.address, hello.disk.id
+        );
+        return Err((ErrorCode::OtherIdentity, text));
+    }
+    let written = (&*conn.stream).write_all(hello_line(&own_hello).as_bytes());
+    written.map_err(|error| (ErrorCode::BadRequest, error.to_string()))?;
+    Ok(Some(hello))
+}
+
+/// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
+fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut hello: Hello) {
+    let node = &conn.node;
+    let Some(link) = node.links.get(&hello.node) else { return };
+    match link.peer_connected(conn.id, &conn.stream) {
+        ConnectOutcome::Current => {}
+        ConnectOutcome::Outdated => return,
+        ConnectOutcome::Duplicate(stream) => reject_duplicate(conn, &hello, stream),
+    }
+    let mut last_reported = Instant::now();
+    let error = loop {
+        // While a long message arrives over a slow link, tell the raft loop that the sender is alive.
+        while let Ok(false) = reader.advance() {
+            node.gate.wait_if_paused();
+            if last_reported.elapsed() >= ARRIVING_INTERVAL
+                && !link.faults().cut_from
+                && let Some(term) = arriving_term(reader.buffered())
+            {
+                link.record_received();
+                node.inbox.push(Incoming::Input(Input::Arriving { from: hello, term }));
+                last_reported = Instant::now();
+            }
+        }
+        let line = match reader.read() {
+            Ok(Line::Complete(line)) => line,
+            // A killed peer may leave a partial message, which is not an error.
+            Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => break None,
+            Err(error) => break Some(error.to_string()),
+        };
+        node.gate.wait_if_paused();
+        if link.faults().cut_from {
+            continue;
+        }
+        link.record_received();
+        let input = if line.starts_with("hello ") {
+            // The peer resends its hello when it learns its cluster ID or is readmitted. Forward it now, because a
+            // follower may send nothing else for a long time.
+            match decode_hello(line) {
+                Ok(new_hello) if (new_hello.node, new_hello.disk.id) == (hello.node, hello.disk.id) => {
+                    hello = new_hello;
+                    Ok(Input::Hello { hello })
+                }
+                Ok(_) => break Some("the peer changed its identity on an open connection".to_string()),
+                Err(error) => Err(error),
+            }
+        } else {
+            decode(line).map(|message| Input::Message { from: hello, message })
+        };
+        match input {
+            Ok(input) => node.inbox.push(Incoming::Input(input)),
+            Err(error) => break Some(error.to_string()),
+        }
+    };
+    if link.peer_disconnected(conn.id) {
+        node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
+    }
+    if let Some(error) = error {
+        conn.log_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
+        conn.write_error(ErrorCode::BadRequest, &error);
+        linger(&conn.stream);
+    }
+}
+
+/// Rejects one of two processes that run as the same node. Only the operator knows which one is legitimate, so the
+/// error names both. It is logged and sent on `stream`.
+fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
+    let (node, disk) = (hello.node, hello.disk.id);
+    let other = stream.peer_addr().map_or("an unknown address".to_owned(), |address| address.to_string());
+    let text = format!(
+        "two processes run as {node} with copies of one data directory (disk {disk}): one at {}, one at {other}; \
+         help: stop one of them",
+        conn.address
+    );
+    conn.node.inbox.push(Incoming::Error { dedup_key: format!("two processes run as {node}"), text: text.clone() });
+    let duplicate = Connection { stream, ..conn.clone() };
+    duplicate.write_error(ErrorCode::OtherIdentity, &text);
+    let _ = duplicate.stream.shutdown(Shutdown::Both);
+}
+
+fn reject_hello(conn: &Connection, code: ErrorCode, text: &str) {
+    let log_text = format!("hello from {} refused: {text}", conn.address);
+    match code {
+        // This error recurs on every connection attempt. The key lets the raft loop count the repeats.
+        ErrorCode::OtherIdentity => {
+            conn.node.inbox.push(Incoming::Error { dedup_key: conn.dedup_key(text), text: log_text });
+        }
+        _ => conn.log_error(log_text),
+    }
+    conn.write_error(code, text);
+    linger(&conn.stream);
+}

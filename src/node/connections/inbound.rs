@@ -1,0 +1,141 @@
+//! The state of an inbound connection, and the resource budgets shared by all clients.
+
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+
+use super::permits::Permits;
+use crate::node::answers::reply::Reply;
+use crate::node::faults;
+use crate::node::inbox::{Incoming, ReplyTo};
+use crate::node::limits::{CLIENT_LINE_BYTES, PAGE_PERMITS};
+use crate::node::shared::Shared;
+use crate::requests::questions;
+use crate::requests::slow_disk::SYNC_PATIENCE;
+use crate::text::random::Random;
+use crate::text::unpoisoned;
+use crate::wire::client::{Answer, ErrorCode, Request};
+use crate::wire::lines::Budget;
+
+/// The error message for a client when all slots are taken.
+pub const NO_SLOT_MESSAGE: &str = "too many active client connections";
+
+/// Resource budgets shared by all clients.
+pub struct ClientBudgets {
+    /// Memory for reading long lines.
+    pub line_memory: Arc<Budget>,
+    /// Permits for local reads. They are separate so that reads waiting for a majority cannot block them.
+    pub local_pages: Arc<Permits>,
+    /// Permits for reads that a majority must confirm.
+    pub confirmed_pages: Arc<Permits>,
+}
+
+impl ClientBudgets {
+    pub fn new() -> Arc<ClientBudgets> {
+        let (local_pages, confirmed_pages) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
+        let line_memory = Budget::new(CLIENT_LINE_BYTES);
+        Arc::new(ClientBudgets { line_memory, local_pages, confirmed_pages })
+    }
+}
+
+/// A reusable channel for the replies to one connection's requests, of which one is in flight at a time. A new channel
+/// per request would reduce read throughput by a third.
+pub struct ReplyChannel {
+    sender: Sender<Reply>,
+    receiver: Receiver<Reply>,
+}
+
+impl ReplyChannel {
+    pub fn new() -> ReplyChannel {
+        let (sender, receiver) = channel();
+        ReplyChannel { sender, receiver }
+    }
+}
+
+/// An accepted connection, from a client or a peer.
+#[derive(Clone)]
+pub struct Connection {
+    pub node: Arc<Shared>,
+    pub budgets: Arc<ClientBudgets>,
+    pub stream: Arc<TcpStream>,
+    pub address: SocketAddr,
+    /// Increases with each accepted connection.
+    pub id: u64,
+}
+
+impl Connection {
+    /// Sends a request to the raft loop and waits for the reply.
+    pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
+        let result = match request {
+            Request::Disk => {
+                Ok(Answer::Disk { syncing: unpoisoned(self.node.current_sync.lock()).elapsed(self.node.clock.now()) }
+                    .into())
+            }
+            Request::Status | Request::Session | Request::Faults => self.call_unless_syncing(&request),
+            _ => {
+                self.node
+                    .inbox
+                    .push(Incoming::Request { request, reply: ReplyTo::Thread(reply_channel.sender.clone()) });
+                reply_channel.receiver.recv().map_err(io::Error::other)
+            }
+        };
+        self.node.gate.wait_if_paused();
+        result
+    }
+
+    /// Like `call`, but replies from the saved status if the raft loop is blocked in a slow sync.
+    fn call_unless_syncing(&self, request: &Request) -> io::Result<Reply> {
+        if let Some(reply) = self.reply_during_sync(request) {
+            return Ok(reply);
+        }
+        // Use a new channel, so that a late reply is not mistaken for the reply to the next request.
+        let (sender, receiver) = channel();
+        self.node.inbox.push(Incoming::Request { request: request.clone(), reply: ReplyTo::Thread(sender) });
+        loop {
+            match receiver.recv_timeout(SYNC_PATIENCE) {
+                Err(RecvTimeoutError::Timeout) => self.node.gate.wait_if_paused(),
+                result => return result.map_err(io::Error::other),
+            }
+            if let Some(reply) = self.reply_during_sync(request) {
+                return Ok(reply);
+            }
+        }
+    }
+
+    /// Builds a reply from the status saved before the current sync. Returns `None` unless a slow sync is in progress.
+    fn reply_during_sync(&self, request: &Request) -> Option<Reply> {
+        let status = unpoisoned(self.node.current_sync.lock()).status(self.node.clock.now())?;
+        Some(match request {
+            Request::Session => questions::session(status.applied, Random::from_os().next_u64()).into(),
+            Request::Faults => faults::list_active(&self.node),
+            _ => Answer::Status(Box::new(status)).into(),
+        })
+    }
+
+    /// Logs an error caused by the remote end.
+    pub fn log_error(&self, text: String) {
+        self.node.inbox.push(Incoming::ClientError { dedup_key: self.dedup_key(&text), text });
+    }
+
+    /// Returns `text` without the remote address, which changes with each connection attempt.
+    pub fn dedup_key(&self, text: &str) -> String {
+        text.replace(&self.address.to_string(), "")
+    }
+
+    pub fn write_error(&self, code: ErrorCode, text: &str) {
+        let line = format!("{}\n", Answer::error(code, text));
+        // A failure cannot be reported to the remote end anyway.
+        let _ = (&*self.stream).write_all(line.as_bytes());
+    }
+
+    /// Refuses the connection for lack of capacity, and logs the reason.
+    pub fn refuse(&self, reason: &str) {
+        self.write_error(ErrorCode::TooManyConnections, &format!("{reason}; try again later, or use another node"));
+        // The listener must not block.
+        self.node.inbox.try_push(Incoming::ClientError {
+            dedup_key: reason.to_string(),
+            text: format!("refused connections: {reason}"),
+        });
+    }
+}

@@ -1,0 +1,113 @@
+//! Serves the two XML-RPC methods used by the lab's Python client.
+//!
+//! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. Python resends a call if
+//! the connection closes without a response, so every call that reaches the raft loop gets one.
+
+use super::inbound::{Connection, ReplyChannel};
+use crate::http::xml_rpc::{self, MethodCall, Value};
+use crate::http::{Head, HttpError, Response, Service, caller, server};
+use crate::node::answers::reply::Reply;
+use crate::node::limits::SHORT_CALL_BYTES;
+use crate::text::shorten;
+use crate::types::{MAX_TEXT_BYTES, Role};
+use crate::wire::client::{Answer, Request};
+use crate::wire::lines::Budget;
+use crate::wire::slots::Slot;
+
+/// The response to opening the port in a browser.
+const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open the address that \
+ `docker compose up` or `client cluster` prints";
+
+/// Serves an HTTP connection. `prefix` holds the bytes already read from it.
+pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
+    // An error means that the client has disconnected.
+    let _ = server::talk(&conn.stream, prefix, &LabClient(conn), slot);
+}
+
+struct LabClient<'a>(&'a Connection);
+
+/// Memory reserved for the body of a long call, released on drop.
+struct MemoryReservation<'a> {
+    budget: &'a Budget,
+    bytes: usize,
+}
+
+impl Drop for MemoryReservation<'_> {
+    fn drop(&mut self) {
+        self.budget.give_back(self.bytes);
+    }
+}
+
+impl<'a> Service for LabClient<'a> {
+    type Admitted = MemoryReservation<'a>;
+
+    fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
+        let refuse = |refusal| self.refuse(&refusal);
+        let members = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
+        caller::check(head, &members.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
+        if head.method != "POST" {
+            return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
+        }
+        caller::check_content_type(head, "text/xml").map_err(refuse)?;
+        let (budget, bytes) = (&*self.0.budgets.line_memory, head.longest_body().saturating_sub(SHORT_CALL_BYTES));
+        if !budget.take(bytes) {
+            let reason = "too many long requests at the same time; try again later";
+            return Err(refuse(HttpError { status: 503, why: reason.to_string() }));
+        }
+        Ok(MemoryReservation { budget, bytes })
+    }
+
+    fn answer(&self, _: &Head, body: Vec<u8>, reservation: MemoryReservation<'a>) -> Response {
+        self.0.node.gate.wait_if_paused();
+        let request = MethodCall::read(&body).and_then(request);
+        drop((body, reservation));
+        let answer = match request {
+            Ok(request) => xml_rpc::MethodResponse::Value(Value::Bool(self.call(request))),
+            Err(reason) => {
+                self.log_invalid(&reason);
+                xml_rpc::MethodResponse::Fault(reason)
+            }
+        };
+        Response::new(200, answer.encode()).with("Content-Type", "text/xml")
+    }
+
+    fn refuse(&self, refusal: &HttpError) -> Response {
+        self.0.node.gate.wait_if_paused();
+        self.log_invalid(&refusal.why);
+        Response::new(refusal.status, format!("{}\n", refusal.why)).with("Content-Type", "text/plain; charset=utf-8")
+    }
+}
+
+impl LabClient<'_> {
+    /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
+    /// string was committed (for an append).
+    fn call(&self, request: Request) -> bool {
+        match self.0.call(request, &ReplyChannel::new()) {
+            Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,
+            reply => matches!(reply, Ok(Reply::Answer(Answer::Appended(_)))),
+        }
+    }
+
+    fn log_invalid(&self, reason: &str) {
+        self.0.log_error(format!("{} sent an invalid request: {reason}", self.0.address));
+    }
+}
+
+fn request(call: MethodCall) -> Result<Request, String> {
+    match (&*call.method, &*call.params) {
+        ("is_leader", []) => Ok(Request::Status),
+        ("is_leader", params) => Err(format!("is_leader takes no parameters, got {}", params.len())),
+        ("leader_receive_log", [Value::Text(text)]) if text.len() > MAX_TEXT_BYTES => {
+            Err(format!("expected a string of at most {MAX_TEXT_BYTES} bytes, got {}", text.len()))
+        }
+        ("leader_receive_log", [Value::Text(text)]) => {
+            Ok(Request::Append { session: None, text: text.as_str().into() })
+        }
+        ("leader_receive_log", params) => {
+            let got =
+                if params.len() == 1 { "another type".to_string() } else { format!("{} parameters", params.len()) };
+            Err(format!("leader_receive_log takes one string: expected <string>, got {got}"))
+        }
+        (method, _) => Err(format!("unknown method {}: expected is_leader or leader_receive_log", shorten(method))),
+    }
+}

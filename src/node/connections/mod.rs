@@ -1,0 +1,10 @@
+//! Inbound connections. One thread per connection reads requests or peer messages and forwards them to the raft loop's
+//! inbox. This module accesses neither the Raft state nor the disk.
+
+mod client;
+mod connection;
+mod deadline_reader;
+mod inbound;
+mod lab_client;
+pub mod listener;
+mod permits;

@@ -1,0 +1,82 @@
+//! A semaphore that limits the number of page replies in flight across all connections.
+//!
+//! A client acquires a permit before it requests a page. This bounds both the raft loop's work and the memory used by
+//! pages. A slow client is disconnected only if others are waiting for a permit.
+
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::Duration;
+
+use crate::text::unpoisoned;
+
+#[derive(Debug)]
+pub struct Permits {
+    state: Mutex<PermitsState>,
+    freed: Condvar,
+}
+
+#[derive(Debug)]
+struct PermitsState {
+    available: usize,
+    waiters: usize,
+}
+
+/// A permit, released on drop.
+#[derive(Debug)]
+pub struct Permit(Arc<Permits>);
+
+impl Permits {
+    pub fn new(count: usize) -> Arc<Permits> {
+        Arc::new(Permits { state: Mutex::new(PermitsState { available: count, waiters: 0 }), freed: Condvar::new() })
+    }
+
+    /// Waits for a permit. Returns `None` on timeout.
+    pub fn acquire(self: &Arc<Permits>, timeout: Duration) -> Option<Permit> {
+        let mut state = self.lock();
+        state.waiters += 1;
+        let freed = self.freed.wait_timeout_while(state, timeout, |state| state.available == 0);
+        let mut state = unpoisoned(freed).0;
+        state.waiters -= 1;
+        state.available = state.available.checked_sub(1)?;
+        Some(Permit(self.clone()))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, PermitsState> {
+        unpoisoned(self.state.lock())
+    }
+}
+
+impl Permit {
+    /// Returns whether another client is waiting for a permit.
+    pub fn has_waiters(&self) -> bool {
+        self.0.lock().waiters > 0
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.0.lock().available += 1;
+        self.0.freed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::thread;
+
+    #[test]
+    fn acquire_blocks_until_a_permit_is_released() {
+        let permits = Permits::new(2);
+        let timeout = Duration::from_millis(20);
+        let (first, second) = (permits.acquire(timeout), permits.acquire(timeout));
+        assert!(first.is_some() && second.is_some() && permits.acquire(timeout).is_none());
+        assert!(first.as_ref().is_some_and(|permit| !permit.has_waiters()), "nobody waits any more");
+        let other = permits.clone();
+        let waiter = thread::spawn(move || other.acquire(Duration::from_secs(30)).is_some());
+        while first.as_ref().is_some_and(|permit| !permit.has_waiters()) {
+            thread::yield_now();
+        }
+        drop(first);
+        assert!(waiter.join().unwrap_or(false));
+    }
+}

@@ -1,0 +1,66 @@
+//! Detects two processes that run as the same node, using copies of one data directory. Their hellos are identical, but
+//! they keep replacing each other's connection.
+
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// Consecutive replacements of open connections that indicate a duplicate. After a network partition, a single process
+/// may replace its own connection.
+const REPLACEMENT_THRESHOLD: u32 = 3;
+/// Replacing a connection of at least this age does not count. If close notifications are lost, a single process also
+/// appears to replace open connections, but it keeps each one at least this long.
+const STABLE_AGE: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub struct DuplicatePeers {
+    replacements: u32,
+}
+
+impl DuplicatePeers {
+    /// Records that `old`, opened `age` ago, is being replaced. Returns whether it belongs to a second process.
+    pub fn detect(&mut self, old: &TcpStream, age: Duration) -> bool {
+        // A single process closes its connection before it opens the next, so check whether `old` is still open. It is
+        // about to be closed, so making it non-blocking does no harm to its reader.
+        let peeked = old.set_nonblocking(true).and_then(|()| old.peek(&mut [0]));
+        match peeked {
+            Err(error) if error.kind() == ErrorKind::WouldBlock && age < STABLE_AGE => self.replacements += 1,
+            Ok(1..) if age < STABLE_AGE => {}
+            _ => self.replacements = 0,
+        }
+        self.replacements >= REPLACEMENT_THRESHOLD
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn only_open_connections_count_as_duplicates() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let connect = || {
+            let client = TcpStream::connect(listener.local_addr().expect("its address")).expect("it listens");
+            (client, listener.accept().expect("a connection").0)
+        };
+        let mut duplicates = DuplicatePeers::default();
+        let mut replace = |closed: bool, age| {
+            let (client, server) = connect();
+            let kept = (!closed).then_some(client);
+            if closed {
+                // Wait until the close has arrived.
+                server.peek(&mut [0]).expect("the end");
+            }
+            let found = duplicates.detect(&server, age);
+            drop(kept);
+            found
+        };
+        let young = Duration::from_secs(1);
+        assert_eq!([true, true, true, true].map(|closed| replace(closed, young)), [false; 4]);
+        assert_eq!([false, false, true, false, false].map(|closed| replace(closed, young)), [false; 5]);
+        assert!(replace(false, young), "the third in a row");
+        assert!(!replace(false, STABLE_AGE));
+    }
+}

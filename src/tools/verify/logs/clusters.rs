@@ -1,0 +1,116 @@
+//! Groups processes into clusters by the disk IDs in their START and PEER lines. This separates several runs in one
+//! file, or the files of several students.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::processes::ProcessLines;
+use crate::event::{Event, Fact};
+use crate::types::{DiskId, NodeId};
+
+/// The cluster and run that a process belongs to.
+pub struct Belongs {
+    /// Only lines from the same cluster can contradict each other.
+    pub cluster: usize,
+    /// A process that never connected to a peer is reported with the preceding run.
+    pub run: usize,
+}
+
+/// Disjoint sets, stored as the parent of each element.
+#[derive(Debug, Default)]
+struct UnionFind(Vec<usize>);
+
+impl UnionFind {
+    fn add(&mut self) -> usize {
+        self.0.push(self.0.len());
+        self.0.len() - 1
+    }
+
+    fn find(&mut self, mut element: usize) -> usize {
+        while self.0[element] != element {
+            self.0[element] = self.0[self.0[element]];
+            element = self.0[element];
+        }
+        element
+    }
+
+    fn union(&mut self, a: usize, b: usize) {
+        let (a, b) = (self.find(a), self.find(b));
+        self.0[a.max(b)] = a.min(b);
+    }
+}
+
+/// Tracks cluster membership: processes that mention the same disk belong to the same cluster.
+#[derive(Debug, Default)]
+pub struct Clusters {
+    sets: UnionFind,
+    disks: HashMap<DiskId, usize>,
+}
+
+impl Clusters {
+    /// Adds a process and returns its index.
+    pub fn add_process(&mut self) -> usize {
+        self.sets.add()
+    }
+
+    /// Links `process` to the disk mentioned in `line`, if any.
+    pub fn observe(&mut self, process: usize, line: &Event) {
+        if let Fact::Start { disk: Some(disk), .. } | Fact::Peer { disk: Some(disk), .. } = line.fact {
+            let set = *self.disks.entry(disk).or_insert_with(|| self.sets.add());
+            self.sets.union(process, set);
+        }
+    }
+
+    pub fn cluster_of(&mut self, process: usize) -> usize {
+        self.sets.find(process)
+    }
+
+    /// Returns whether all processes belong to the same cluster.
+    pub fn is_single_cluster(&mut self) -> bool {
+        (0..self.sets.0.len()).all(|element| self.cluster_of(element) == self.cluster_of(0))
+    }
+}
+
+/// Returns the cluster and run of each process.
+pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
+    let mut tracker = Clusters::default();
+    processes.iter().for_each(|_| _ = tracker.add_process());
+    let mut has_peer = vec![false; processes.len()];
+    for (number, process) in processes.iter().enumerate() {
+        for line in process.lines.iter().filter(|line| line.is_sure) {
+            has_peer[number] |= matches!(line.event.fact, Fact::Peer { disk: Some(_), .. });
+            tracker.observe(number, &line.event);
+        }
+    }
+    group_unmarked(processes, &mut tracker.sets);
+    let clusters: Vec<usize> = (0..processes.len()).map(|number| tracker.cluster_of(number)).collect();
+    let mut forms_run: HashMap<usize, bool> = HashMap::new();
+    (0..processes.len()).for_each(|number| {
+        *forms_run.entry(clusters[number]).or_default() |= has_peer[number] || !processes[number].is_marked
+    });
+    let is_run = |cluster: &usize| forms_run[cluster];
+    let mut run = clusters.iter().copied().find(is_run).unwrap_or(0);
+    let membership = |cluster: &usize| {
+        run = if is_run(cluster) { *cluster } else { run };
+        Belongs { cluster: *cluster, run }
+    };
+    clusters.iter().map(membership).collect()
+}
+
+/// Groups the processes of older releases, which logged neither marks nor disk IDs. A new run begins once every node
+/// has started with another new disk.
+fn group_unmarked(processes: &[ProcessLines], sets: &mut UnionFind) {
+    let mut disks: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut disk_numbers = Vec::new();
+    for (number, process) in processes.iter().enumerate().filter(|(_, process)| !process.is_marked) {
+        let is_new = |event: &Event| matches!(event.fact, Fact::Start { new_disk: true, .. });
+        let count = disks.entry(process.node).or_default();
+        *count += usize::from(process.lines.first().is_some_and(|line| is_new(&line.event)));
+        disk_numbers.push((number, *count));
+    }
+    let runs = disks.values().copied().min().unwrap_or(0).max(1);
+    let mut first: BTreeMap<usize, usize> = BTreeMap::new();
+    for (number, disk) in disk_numbers {
+        let set = *first.entry(disk.clamp(1, runs)).or_insert(number);
+        sets.union(number, set);
+    }
+}

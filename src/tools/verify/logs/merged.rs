@@ -1,0 +1,100 @@
+//! Merges the lines of all processes into one sequence.
+
+use std::collections::BTreeMap;
+
+use super::clusters::Belongs;
+use super::ordering::{LogLine, align_days, concat_processes};
+use super::parsed::{FilePlace, Hole};
+use super::processes::ProcessLines;
+use crate::event::{Fact, order};
+use crate::types::NodeId;
+
+/// The merged contents of the input files.
+#[derive(Clone, Debug, Default)]
+pub struct Logs {
+    pub files: Vec<String>,
+    /// All lines, with causes before their effects and each process's lines in order.
+    pub lines: Vec<LogLine>,
+    pub holes: Vec<Hole>,
+    /// The number of skipped lines that did not come from a node.
+    pub skipped: usize,
+    /// The number of skipped duplicates.
+    pub repeated: usize,
+    /// The first place, if any, where unmarked lines have lost their newlines and cannot be separated.
+    pub run_on: Option<FilePlace>,
+}
+
+impl Logs {
+    pub fn new(processes: Vec<ProcessLines>, memberships: Vec<Belongs>, holes: Vec<Hole>) -> Logs {
+        let mut runs: BTreeMap<usize, BTreeMap<NodeId, Vec<(usize, ProcessLines)>>> = BTreeMap::new();
+        for (process, Belongs { cluster, run }) in processes.into_iter().zip(memberships) {
+            runs.entry(run).or_default().entry(process.node).or_default().push((cluster, process));
+        }
+        let mut logs = Logs { holes, ..Logs::default() };
+        logs.holes.sort_by_key(Hole::place);
+        for (run, nodes) in runs {
+            let mut streams: Vec<Vec<LogLine>> =
+                nodes.into_values().map(|processes| concat_processes(processes, run)).collect();
+            align_days(&mut streams);
+            let mut lines = streams.concat();
+            order::sort(&mut lines, |line| Some(&line.event));
+            logs.lines.append(&mut lines);
+        }
+        logs
+    }
+
+    /// Splits the logs into runs, in file order. A run consists of all processes whose disks are linked by peer
+    /// connections. Skipped lines are counted in the first run.
+    pub fn split(mut self) -> Vec<Logs> {
+        let mut runs: BTreeMap<usize, Vec<LogLine>> = BTreeMap::new();
+        for line in std::mem::take(&mut self.lines) {
+            runs.entry(line.run).or_default().push(line);
+        }
+        let logs = |lines: Vec<LogLine>| {
+            let first = lines.iter().map(|line| line.place).min();
+            (first, Logs { lines, files: self.files.clone(), ..Logs::default() })
+        };
+        let mut runs: Vec<_> = runs.into_values().map(logs).collect();
+        runs.sort_by_key(|(first, _)| *first);
+        if runs.is_empty() {
+            return vec![self];
+        }
+        for hole in std::mem::take(&mut self.holes) {
+            let index = runs.partition_point(|(first, _)| *first <= Some(hole.place())).saturating_sub(1);
+            runs[index].1.holes.push(hole);
+        }
+        let mut runs: Vec<Logs> = runs.into_iter().map(|(_, logs)| logs).collect();
+        (runs[0].skipped, runs[0].repeated) = (self.skipped, self.repeated);
+        runs
+    }
+
+    /// Returns the nodes that have logged at least one line.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        let mut nodes: Vec<NodeId> = self.lines.iter().map(|line| line.event.node).collect();
+        nodes.sort();
+        nodes.dedup();
+        nodes
+    }
+
+    /// Returns the cluster members that have logged nothing.
+    pub fn silent(&self) -> Vec<NodeId> {
+        let nodes = self.nodes();
+        (1..=self.size().unwrap_or(0)).map(NodeId).filter(|node| !nodes.contains(node)).collect()
+    }
+
+    /// Returns the cluster size, if any line shows it.
+    pub fn size(&self) -> Option<u64> {
+        self.lines.iter().find_map(|line| match line.event.fact {
+            Fact::Start { size, .. }
+            | Fact::VotedForItself { size, .. }
+            | Fact::Received { size, .. }
+            | Fact::Replicated { size, .. } => Some(size),
+            _ => None,
+        })
+    }
+
+    /// Formats `place` like `node_1.log:12`.
+    pub fn place(&self, place: FilePlace) -> String {
+        format!("{}:{}", self.files.get(place.file).map_or("?", String::as_str), place.line)
+    }
+}

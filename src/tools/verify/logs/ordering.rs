@@ -1,0 +1,76 @@
+//! Orders a node's processes, and adjusts timestamps so that they keep increasing past midnight.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::parsed::FilePlace;
+use super::processes::{ProcessLine, ProcessLines};
+use crate::event::{Event, order};
+use crate::types::DiskId;
+
+/// One line of log output. Its timestamp keeps increasing past midnight, but is displayed as a time of day.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogLine {
+    pub place: FilePlace,
+    pub event: Arc<Event>,
+    /// Whether the mark is valid, which proves that the line is unaltered.
+    pub is_sure: bool,
+    /// Whether lines of the same process are missing directly before this one.
+    pub after_hole: bool,
+    /// Whether this is the first available line of its process.
+    pub is_first: bool,
+    /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
+    pub cluster: usize,
+    pub run: usize,
+}
+
+/// Concatenates the lines of one node's processes in order. Each process is paired with its cluster.
+pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine> {
+    let mut prev_time = Duration::ZERO;
+    let mut lines = Vec::new();
+    for (cluster, process) in sort_processes(processes) {
+        for (number, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
+            let is_first = number == 0;
+            event.at = order::on_its_day(event.at, prev_time, is_first);
+            prev_time = event.at;
+            lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
+        }
+    }
+    lines
+}
+
+/// Sorts a node's processes by file position if they appear one after another in a single file, and by time otherwise.
+/// Processes that share a disk are then reordered by term.
+fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLines)> {
+    let place = |line: Option<&ProcessLine>| line.map(|line| line.place);
+    let mut spans: Vec<_> =
+        processes.iter().map(|(_, process)| (place(process.lines.first()), place(process.lines.last()))).collect();
+    spans.sort();
+    let file = |place: Option<FilePlace>| place.map(|place| place.file);
+    let is_sequential = spans.windows(2).all(|pair| pair[0].1 < pair[1].0 && file(pair[0].0) == file(pair[1].0));
+    processes.sort_by_key(|(_, process)| {
+        (place(process.lines.first()).filter(|_| is_sequential), process.lines.first().map(|line| line.event.at))
+    });
+    let mut by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
+    for (number, (_, process)) in processes.iter().enumerate() {
+        process.disk().into_iter().for_each(|disk| by_disk.entry(disk).or_default().push(number));
+    }
+    let mut rank: Vec<usize> = (0..processes.len()).collect();
+    for numbers in by_disk.into_values() {
+        let mut sorted = numbers.clone();
+        sorted.sort_by_key(|number| processes[*number].1.terms());
+        numbers.into_iter().zip(sorted).for_each(|(place, number)| rank[number] = place);
+    }
+    let mut processes: Vec<_> = rank.into_iter().zip(processes).collect();
+    processes.sort_by_key(|(rank, _)| *rank);
+    processes.into_iter().map(|(_, process)| process).collect()
+}
+
+/// If some streams begin before midnight and others after it, moves the latter to the next day.
+pub fn align_days(streams: &mut [Vec<LogLine>]) {
+    let days = order::days_later(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
+    for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {
+        lines.iter_mut().for_each(|line| Arc::make_mut(&mut line.event).at += order::DAY * days);
+    }
+}
