@@ -71,7 +71,7 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
 
 /// Removes all files numbered below `snapshot`. Errors are ignored: a leftover file only wastes space until the next
 /// startup removes it.
-pub(super) fn remove_obsolete(dir: &Path, snapshot: u64) {
+pub(super) fn prune(dir: &Path, snapshot: u64) {
     let Ok(files) = Files::try_list(dir) else { return };
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
     let old = files.snapshots.iter().filter(|number| **number < snapshot);

@@ -301,13 +301,11 @@ impl Scanner<'_> {
 
     /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
     fn has_base(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
-        let prior_state = &self.scanned.persistent;
+        let prior = &self.scanned.persistent;
         let (name, actual) = match self.snapshot {
             Some(meta) if meta.last == id => ("the snapshot", meta.sum),
             Some(meta) => return Err(format!("the file starts after {id}, but the snapshot ends at {}", meta.last)),
-            None if prior_state.has(id) => {
-                ("the previous log file", checksum_up_to(prior_state, self.previous_base, id))
-            }
+            None if prior.has(id) => ("the previous log file", checksum_up_to(prior, self.previous_base, id)),
             None => return Ok(false),
         };
         if actual != sum {
@@ -329,10 +327,9 @@ impl Scanner<'_> {
     /// Classifies an invalid line. Returns `Ok` for a torn write, and `Err` for corruption.
     fn classify_error(self, error: LineError) -> Result<Scanned, Corruption> {
         let is_foreign = matches!(error, LineError::UnknownRecord(_));
-        let corruption_here =
-            |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
+        let corrupt = |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
         let what = match error {
-            LineError::Misplaced(what) | LineError::UnknownRecord(what) => return Err(corruption_here(what)),
+            LineError::Misplaced(what) | LineError::UnknownRecord(what) => return Err(corrupt(what)),
             LineError::Damaged(what) => what,
         };
         // In every file but the first, the header and the opening batch share one write.
@@ -340,17 +337,15 @@ impl Scanner<'_> {
         let torn_batch = (self.scanned.last_batch + 1).max(first_write);
         if let Some((offset, position)) = find_later_record(&self.bytes[self.offset..], torn_batch + 1) {
             let offset = self.offset + offset;
-            return Err(corruption_here(format!(
+            return Err(corrupt(format!(
                 "{what}; this is not an interrupted write, because record {position} of a later batch follows at byte \
                  {offset}"
             )));
         }
         if torn_batch == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
-            return Err(corruption_here(format!(
-                "{what}; the file is too long for an interrupted write of its first record"
-            )));
+            return Err(corrupt(format!("{what}; the file is too long for an interrupted write of its first record")));
         }
-        Ok(Scanned { torn: Some(corruption_here(what)), ..self.scanned })
+        Ok(Scanned { torn: Some(corrupt(what)), ..self.scanned })
     }
 }
 
@@ -358,8 +353,7 @@ impl Scanner<'_> {
 /// `checkpoint` if that lies between the base and `id`.
 pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
     let base = LogEnd { last: log.base, sum: log.base_sum };
-    let from =
-        checkpoint.filter(|checkpoint| (log.base.index..=id.index).contains(&checkpoint.last.index)).unwrap_or(base);
+    let from = checkpoint.filter(|end| (log.base.index..=id.index).contains(&end.last.index)).unwrap_or(base);
     let [start, end] = [from.last, id].map(|id| (id.index - log.base.index) as usize);
     log.entries[start..end].iter().fold(from.sum, chain_entry)
 }

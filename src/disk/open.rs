@@ -136,15 +136,13 @@ impl Contents {
 /// Its pages may even be marked clean, so a sync alone is not enough. Earlier batches are safe, because each batch is
 /// synced before the next one is written.
 fn repair_tail(file: &mut File, path: &Path, recovered: &Recovered) -> Result<u64, DiskError> {
-    let (offset, len) = (recovered.log.last_batch_at as u64, recovered.log.valid_len as u64);
-    let mut last_batch = vec![0; (len - offset) as usize];
-    file.seek(SeekFrom::Start(offset))
-        .and_then(|_| file.read_exact(&mut last_batch))
-        .context("read the last batch", path)?;
+    let (start, len) = (recovered.log.last_batch_at as u64, recovered.log.valid_len as u64);
+    let mut batch = vec![0; (len - start) as usize];
+    file.seek(SeekFrom::Start(start)).and_then(|_| file.read_exact(&mut batch)).context("read the last batch", path)?;
     if recovered.torn.is_some() {
         truncate(file, path, len)?;
     }
-    write_and_sync(file, path, offset, &last_batch)?;
+    write_and_sync(file, path, start, &batch)?;
     Ok(len)
 }
 

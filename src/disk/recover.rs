@@ -38,14 +38,11 @@ impl Recovery {
         numbers.sort_unstable();
         let first = snapshot.map_or(FIRST_FILE, |(number, _)| number);
         let (discard, numbers): (Vec<u64>, Vec<u64>) = numbers.into_iter().partition(|number| *number < first);
-        for (number, expected) in numbers.iter().zip(first..) {
-            if *number != expected {
+        for (number, next) in numbers.iter().zip(first..) {
+            if *number != next {
                 let also_missing =
-                    if expected == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
-                return Err(file_error(
-                    expected,
-                    format!("the file is missing{also_missing}, but wal.{number} exists"),
-                ));
+                    if next == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
+                return Err(file_error(next, format!("the file is missing{also_missing}, but wal.{number} exists")));
             }
         }
         let last = match (numbers.last(), snapshot) {

@@ -37,7 +37,7 @@ const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
 /// How long a write is retried while the disk is full, and the delay between attempts.
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
-const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(1);
+const RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The capacity to which the write buffer shrinks after a large batch.
 const RETAINED_BUFFER_BYTES: usize = 1024 * 1024;
@@ -269,9 +269,7 @@ impl Wal {
         self.snapshot = Some(file.clone());
         let dir = self.dir.clone();
         // Deleting large files is slow, so use a thread. If it cannot be spawned, the next startup deletes them.
-        let _ = thread::Builder::new()
-            .name("disk-sweep".to_owned())
-            .spawn(move || directory::remove_obsolete(&dir, number));
+        let _ = thread::Builder::new().name("disk-sweep".to_owned()).spawn(move || directory::prune(&dir, number));
         Ok(file)
     }
 
@@ -319,9 +317,7 @@ pub(super) fn write_at(file: &mut (impl Write + Seek), offset: u64, bytes: &[u8]
     let start = Instant::now();
     loop {
         match file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes)) {
-            Err(error) if is_out_of_space(&error) && start.elapsed() < DISK_FULL_TIMEOUT => {
-                thread::sleep(DISK_FULL_RETRY_DELAY)
-            }
+            Err(error) if is_out_of_space(&error) && start.elapsed() < DISK_FULL_TIMEOUT => thread::sleep(RETRY_DELAY),
             result => return result,
         }
     }

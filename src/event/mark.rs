@@ -60,12 +60,9 @@ impl Mark {
         let line = line.trim_end();
         let (text, mark) = line.rsplit_once('#')?;
         let (digits, letters) = mark.split_at_checked(mark.len().checked_sub(LETTER_COUNT as usize)?)?;
-        let digit_value =
-            |letter: u8| ALPHABET.iter().position(|known| *known == letter).map(|digit_value| digit_value as u32);
-        let letters = letters
-            .bytes()
-            .rev()
-            .try_fold(0, |sum, letter| Some(sum * ALPHABET.len() as u32 + digit_value(letter)?))?;
+        let digit = |byte: u8| ALPHABET.iter().position(|known| *known == byte).map(|digit| digit as u32);
+        let letters =
+            letters.bytes().rev().try_fold(0, |sum, byte| Some(sum * ALPHABET.len() as u32 + digit(byte)?))?;
         let number = number(digits).filter(|number| *number > 0)?;
         Some((text.trim_end(), Mark { number, letters }))
     }

@@ -160,9 +160,7 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut streams = build_streams(streams);
     let lines = |(stream_id, stream): (usize, &Stream)| {
         let lines = stream.lines.iter().zip(&stream.times).enumerate();
-        lines
-            .filter_map(|(position, (event, at))| CauseLine::from_event(event, millis(at), stream_id, position))
-            .collect::<Vec<_>>()
+        lines.filter_map(|(i, (event, at))| CauseLine::from_event(event, millis(at), stream_id, i)).collect::<Vec<_>>()
     };
     let mut causes: Vec<CauseLine> = streams.iter().enumerate().flat_map(lines).collect();
     causes.sort_unstable();

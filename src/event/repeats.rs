@@ -65,9 +65,7 @@ impl Complaints {
 
     /// Returns a summary of each suppressed error whose interval has elapsed.
     pub fn overdue(&mut self, now: Duration) -> impl Iterator<Item = String> {
-        self.tracked
-            .values_mut()
-            .filter_map(move |tracked| tracked.take_if_due(now).map(|count| tracked.summary(count)))
+        self.tracked.values_mut().filter_map(move |error| error.take_if_due(now).map(|count| error.summary(count)))
     }
 
     /// Returns a summary of each suppressed error, without waiting for its interval to elapse.

@@ -69,9 +69,8 @@ impl Span {
     /// the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, sum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
-        let is_complete =
-            first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        Span { first: first.id, last: last.id, opening, closing, sum: (!is_complete).then_some(sum) }
+        let is_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
+        Span { first: first.id, last: last.id, opening, closing, sum: (!is_full).then_some(sum) }
     }
 }
 

@@ -25,10 +25,7 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
     }
     // Behind a TLS proxy the page has https; the host and its port are the same.
     let allowed = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
-    match head
-        .header_values("origin")
-        .find(|origin| !allowed.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin)))
-    {
+    match head.header_values("origin").find(|origin| !allowed.iter().any(|url| url.eq_ignore_ascii_case(origin))) {
         None => Ok(()),
         Some(origin) => reject(
             403,
@@ -49,8 +46,7 @@ fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
     };
     let v6 = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let is_address = v6.map_or(name.parse::<Ipv4Addr>().is_ok(), |name| name.parse::<Ipv6Addr>().is_ok());
-    let is_known =
-        || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|known| known.eq_ignore_ascii_case(name));
+    let is_known = || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|host| host.eq_ignore_ascii_case(name));
     // Host is optional in HTTP/1.0, which no browser uses.
     (head.old && head.host.is_empty())
         || (port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit()) && (is_address || is_known()))

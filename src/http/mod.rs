@@ -221,7 +221,7 @@ pub fn begins(bytes: &[u8]) -> bool {
 /// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    let (method, target, is_http_10) = parse_request_line(lines.next().unwrap_or_default())?;
+    let (method, target, old) = parse_request_line(lines.next().unwrap_or_default())?;
     let mut fields = Vec::new();
     for line in lines.take_while(|line| !line.is_empty()) {
         if fields.len() == MAX_FIELDS {
@@ -230,16 +230,8 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
         fields.push(parse_field(line)?);
     }
     let (path, framing) = (target, Framing::Length(0));
-    let mut head = Head {
-        method,
-        path,
-        query: None,
-        host: String::new(),
-        old: is_http_10,
-        expects_continue: false,
-        fields,
-        framing,
-    };
+    let mut head =
+        Head { method, path, query: None, host: String::new(), old, expects_continue: false, fields, framing };
     head.framing = body_framing(&head)?;
     head.host = match head.single_header("host")? {
         Some(host) => host.to_string(),
@@ -248,7 +240,7 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     };
     head.expects_continue = match head.single_header("expect")? {
         None => false,
-        Some(value) if value.eq_ignore_ascii_case("100-continue") => !is_http_10,
+        Some(value) if value.eq_ignore_ascii_case("100-continue") => !old,
         Some(_) => return reject(417, "Expect: expected 100-continue"),
     };
     resolve_target(&mut head)?;
@@ -329,7 +321,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
 fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     let target = std::mem::take(&mut head.path);
     let scheme = "http://";
-    let path_and_query = if target.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) {
+    let uri = if target.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) {
         let rest = &target[scheme.len()..];
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
         head.host = rest[..end].to_string();
@@ -339,11 +331,10 @@ fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
     } else {
         return bad_request("expected a target like /keys/a");
     };
-    if path_and_query.contains('#') {
+    if uri.contains('#') {
         return bad_request("expected a target without #");
     }
-    let (path, query) =
-        path_and_query.split_once('?').map_or((&*path_and_query, None), |(path, query)| (path, Some(query)));
+    let (path, query) = uri.split_once('?').map_or((&*uri, None), |(path, query)| (path, Some(query)));
     (head.path, head.query) = (path.to_string(), query.map(str::to_string));
     Ok(())
 }

@@ -52,7 +52,7 @@ pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot:
     stream.set_nodelay(true)?;
     let mut input = RequestReader::new(stream, buffered);
     loop {
-        match handle_request(&mut input, service, slot) {
+        match serve_next(&mut input, service, slot) {
             Ok(true) => {}
             Ok(false) => break,
             Err(ReadError::Disconnected) => return Ok(()),
@@ -67,11 +67,7 @@ pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot:
 }
 
 /// Reads one request and writes its response. Returns false if the connection must be closed.
-fn handle_request(
-    input: &mut RequestReader<&TcpStream>,
-    service: &impl Service,
-    slot: &Slot,
-) -> Result<bool, ReadError> {
+fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slot: &Slot) -> Result<bool, ReadError> {
     if input.bytes.is_empty() {
         slot.mark_idle();
     }

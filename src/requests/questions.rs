@@ -64,15 +64,10 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
 /// reason except `OtherCluster`.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     let (own_id, nodes) = (raft.hello().node, raft.untrusted());
-    let has_missing_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
-    let others = nodes
-        .into_iter()
-        .filter(|(node, _)| !has_missing_entry || *node != own_id)
-        .map(|(node, reason)| (node, reason.name()));
-    others
-        .chain(has_missing_entry.then_some((own_id, MISSING_ENTRY)))
-        .map(|(node, label)| (node, label.to_owned()))
-        .collect()
+    let lacks_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
+    let others =
+        nodes.into_iter().filter(|(id, _)| !lacks_entry || *id != own_id).map(|(id, reason)| (id, reason.name()));
+    others.chain(lacks_entry.then_some((own_id, MISSING_ENTRY))).map(|(id, label)| (id, label.to_owned())).collect()
 }
 
 /// Returns the response to `session`. `applied` is the last applied index, and `nonce` is a random number.

@@ -117,18 +117,13 @@ impl Store {
         self.strings.starts_with(&earlier.strings) && earlier.lists.iter().all(is_same_or_later)
     }
 
-    /// Runs `operation`, unless the session check finds that the request is a retry, out of order, or expired.
-    fn apply_once(
-        &mut self,
-        session: Option<Session>,
-        id: EntryId,
-        operation: impl FnOnce(&mut Store) -> Applied,
-    ) -> Applied {
-        let Some(session) = session else { return operation(self) };
+    /// Runs `op`, unless the session check finds that the request is a retry, out of order, or expired.
+    fn apply_once(&mut self, session: Option<Session>, id: EntryId, op: impl FnOnce(&mut Store) -> Applied) -> Applied {
+        let Some(session) = session else { return op(self) };
         if let Some(result) = self.sessions.check(id, session) {
             return result;
         }
-        let applied = operation(self);
+        let applied = op(self);
         let full = matches!(applied, Applied::Full { .. });
         self.sessions.record(id, session, full);
         applied

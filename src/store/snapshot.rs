@@ -107,9 +107,8 @@ pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io
         }
     }
     for (client, state) in store.session_states() {
-        let format_answer =
-            |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
-        let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(format_answer));
+        let format_id = |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
+        let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(format_id));
         writer.line(format_args!("session {client} last={last} used={used}{}", answers.collect::<String>()))?;
     }
     let (bytes, crc) = writer.finish()?;

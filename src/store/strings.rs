@@ -64,9 +64,8 @@ impl LogStrings {
     /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
     pub fn place_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
-        let chunk_index = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
-        let position =
-            self.chunks.get(chunk_index).map(|chunk| chunk_index * CHUNK_LEN + chunk.partition_point(is_before));
+        let i = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
+        let position = self.chunks.get(i).map(|chunk| i * CHUNK_LEN + chunk.partition_point(is_before));
         position.unwrap_or(self.len())
     }
 }

@@ -16,8 +16,8 @@ const BLOCKS_PER_LANE: usize = 32;
 
 /// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
 static TABLES: [[u32; 256]; 8] = tables();
-/// `SHIFT_TABLES[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
-static SHIFT_TABLES: [[u32; 256]; 4] = build_shift_tables();
+/// `SHIFT[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
+static SHIFT: [[u32; 256]; 4] = build_shift_tables();
 
 const fn tables() -> [[u32; 256]; 8] {
     let mut tables = [[0; 256]; 8];
@@ -45,7 +45,7 @@ const fn tables() -> [[u32; 256]; 8] {
     tables
 }
 
-/// Builds [`SHIFT_TABLES`]. The raw CRC is linear, so each entry is the XOR of the entries for its single bits.
+/// Builds [`SHIFT`]. The raw CRC is linear, so each entry is the XOR of the entries for its single bits.
 const fn build_shift_tables() -> [[u32; 256]; 4] {
     let bytes = tables()[0];
     let mut shift = [[0; 256]; 4];
@@ -114,10 +114,7 @@ fn update_block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
 #[inline]
 fn shift_lane(crc: u32) -> u32 {
     let [a, b, c, d] = crc.to_le_bytes();
-    SHIFT_TABLES[0][a as usize]
-        ^ SHIFT_TABLES[1][b as usize]
-        ^ SHIFT_TABLES[2][c as usize]
-        ^ SHIFT_TABLES[3][d as usize]
+    SHIFT[0][a as usize] ^ SHIFT[1][b as usize] ^ SHIFT[2][c as usize] ^ SHIFT[3][d as usize]
 }
 
 #[cfg(test)]

@@ -175,10 +175,9 @@ impl<'a> Tokens<'a> {
 
     /// Returns a cursor positioned after `words`, if the line starts with them. The word `first` is already consumed.
     pub fn after_words(&self, first: &str, words: &str) -> Option<Tokens<'a>> {
-        let remaining = words.strip_prefix(first)?;
+        let rest = words.strip_prefix(first)?;
         let mut line = self.clone();
-        let is_match = remaining.is_empty()
-            || (remaining.starts_with(' ') && remaining[1..].split(' ').all(|word| line.take(word)));
+        let is_match = rest.is_empty() || (rest.starts_with(' ') && rest[1..].split(' ').all(|word| line.take(word)));
         is_match.then_some(line)
     }
 

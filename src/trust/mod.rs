@@ -105,12 +105,11 @@ impl Trust {
         let node = from.node;
         let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::shown_term), log) else {
             self.untrusted.remove(&node);
-            let previous = self.last_hello.get(&node).copied();
+            let prev = self.last_hello.get(&node).copied();
             // A peer has two connections, so its hello from before a readmission may arrive after the new one.
-            let newer =
-                previous.filter(|previous| previous.disk.id == from.disk.id && previous.disk.since > from.disk.since);
+            let newer = prev.filter(|prev| prev.disk.id == from.disk.id && prev.disk.since > from.disk.since);
             self.last_hello.insert(node, newer.unwrap_or(*from));
-            if previous.is_none_or(|previous| previous.disk.id == from.disk.id) {
+            if prev.is_none_or(|prev| prev.disk.id == from.disk.id) {
                 return Standing::Trusted;
             }
             self.refused_by.remove(&node);
@@ -194,15 +193,10 @@ impl Trust {
         // Skip processes of other clusters. The cluster id may come from an uncommitted entry. That is safe, because a
         // leader's log contains all committed entries.
         let cluster = self.cluster(log);
-        let is_same_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
-        let known_disks = self
-            .last_hello
-            .values()
-            .chain([&self.local])
-            .filter(is_same_cluster)
-            .map(|hello| (hello.node, hello.disk.id));
-        let mut disks: BTreeMap<_, _> =
-            known_disks.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
+        let in_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
+        let known =
+            self.last_hello.values().chain([&self.local]).filter(in_cluster).map(|hello| (hello.node, hello.disk.id));
+        let mut disks: BTreeMap<_, _> = known.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
         let is_first = cluster.is_none();
         if is_first {
             let seen_disks = self.identity.disks.iter().filter(|(_, disk)| disk.since == EntryId::ZERO);
@@ -250,9 +244,8 @@ impl Trust {
         if previous.since(self.local.node) < self.identity.since(self.local.node) {
             self.refused_by.clear();
         }
-        let untrusted = std::mem::take(&mut self.untrusted);
-        self.untrusted =
-            untrusted.into_iter().filter(|(_, hello)| self.distrust_reason(hello, 0, log).is_some()).collect();
+        let nodes = std::mem::take(&mut self.untrusted);
+        self.untrusted = nodes.into_iter().filter(|(_, hello)| self.distrust_reason(hello, 0, log).is_some()).collect();
         let disks = self.identity.disks.iter().map(|(node, disk)| (*node, *disk));
         Some(disks.filter(|(node, disk)| disk.since > previous.since(*node)).collect())
     }
@@ -357,9 +350,7 @@ impl Trust {
         }
         match self.registered_disk(hello.node, log) {
             _ if claimed_readmit > self.identity.since(hello.node) => None,
-            Some(registered_disk) if !self.rules.is_right_disk(registered_disk, hello.disk.id) => {
-                Some(Distrust::OtherDisk)
-            }
+            Some(disk) if !self.rules.is_right_disk(disk, hello.disk.id) => Some(Distrust::OtherDisk),
             _ => None,
         }
     }

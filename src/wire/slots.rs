@@ -18,9 +18,9 @@ const MIN_IDLE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Slots {
     /// The total number of slots.
-    most: usize,
+    capacity: usize,
     /// A counter that provides slot ids, and orders the connections by the time at which they became idle.
-    next_sequence: AtomicU64,
+    next_seq: AtomicU64,
     taken: Mutex<Occupancy>,
     released: Condvar,
 }
@@ -63,18 +63,13 @@ pub struct Slot {
 impl Slots {
     pub fn new(capacity: usize) -> Arc<Slots> {
         let taken = Occupancy { connections: BTreeMap::new(), last_acquired: Instant::now() };
-        Arc::new(Slots {
-            most: capacity,
-            next_sequence: AtomicU64::new(0),
-            taken: Mutex::new(taken),
-            released: Condvar::new(),
-        })
+        Arc::new(Slots { capacity, next_seq: AtomicU64::new(0), taken: Mutex::new(taken), released: Condvar::new() })
     }
 
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
     /// all slots are in use and no connection is idle.
     pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
-        self.try_acquire(&mut self.lock(), stream, Duration::ZERO)
+        self.acquire(&mut self.lock(), stream, Duration::ZERO)
     }
 
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
@@ -82,7 +77,7 @@ impl Slots {
     pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut taken = self.lock();
         loop {
-            if let Some(slot) = self.try_acquire(&mut taken, stream, MIN_IDLE) {
+            if let Some(slot) = self.acquire(&mut taken, stream, MIN_IDLE) {
                 return Some(slot);
             }
             let remaining = timeout.saturating_sub(taken.last_acquired.elapsed());
@@ -95,27 +90,21 @@ impl Slots {
     }
 
     /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
-    fn try_acquire(
-        self: &Arc<Slots>,
-        taken: &mut Occupancy,
-        stream: &Arc<TcpStream>,
-        min_idle: Duration,
-    ) -> Option<Slot> {
-        if taken.connections.len() >= self.most && !taken.close_longest_idle(min_idle) {
+    fn acquire(self: &Arc<Slots>, taken: &mut Occupancy, stream: &Arc<TcpStream>, min_idle: Duration) -> Option<Slot> {
+        if taken.connections.len() >= self.capacity && !taken.close_longest_idle(min_idle) {
             return None;
         }
-        let id = self.next_sequence();
+        let id = self.next_seq();
         taken.last_acquired = Instant::now();
         let activity = Arc::new(Mutex::new(Activity::Idle(id, taken.last_acquired)));
         let unanswered = Arc::<AtomicUsize>::default();
-        let connection =
-            Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
-        taken.connections.insert(id, connection);
+        let conn = Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
+        taken.connections.insert(id, conn);
         Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
 
-    fn next_sequence(&self) -> u64 {
-        self.next_sequence.fetch_add(1, Ordering::Relaxed)
+    fn next_seq(&self) -> u64 {
+        self.next_seq.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Evicts the longest-idle connection, to free a file descriptor or a thread. Returns false if none is idle.
@@ -125,7 +114,7 @@ impl Slots {
 
     /// Returns the total number of slots.
     pub fn most(&self) -> usize {
-        self.most
+        self.capacity
     }
 
     /// Returns the number of slots in use.
@@ -162,7 +151,7 @@ impl Occupancy {
 impl Slot {
     /// Marks the connection as waiting for its client, which allows it to be evicted.
     pub fn mark_idle(&self) {
-        self.set(Activity::Idle(self.slots.next_sequence(), Instant::now()));
+        self.set(Activity::Idle(self.slots.next_seq(), Instant::now()));
     }
 
     /// Marks the connection as handling a request. Returns false if it has already been evicted and closed.

@@ -52,8 +52,7 @@ impl Claim {
             return format!("{subject} logged {}{term_suffix}", values.join(" "));
         };
         let value = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
-        let phrase: Vec<&str> =
-            phrase.split(' ').map(|word| value(word).map_or(word, |index| &values[index])).collect();
+        let phrase: Vec<&str> = phrase.split(' ').map(|word| value(word).map_or(word, |i| &values[i])).collect();
         format!("{subject} {}{term_suffix}", phrase.join(" "))
     }
 }

@@ -216,7 +216,7 @@ impl Claim {
         let mut found = Vec::new();
         for (index, event, text) in run.clone() {
             let Some(by) = by(event) else { continue };
-            if !topic_can_match(&kinds, event, text) || !words().all(word_matcher(event, text, entries)) {
+            if !topic_can_match(&kinds, event, text) || !words().all(matcher(event, text, entries)) {
                 continue;
             }
             if self.never {
@@ -232,7 +232,7 @@ impl Claim {
         let weight = |(word, _): (&Word, &Sought)| if matches!(word, Word::Entry(_) | Word::Text(_)) { 2 } else { 1 };
         let subject_lines = run.filter(|(_, event, _)| by(*event) == Some(*missing));
         let scored = subject_lines.map(|(index, event, text)| {
-            let mut find = word_matcher(event, text, entries);
+            let mut find = matcher(event, text, entries);
             (words().filter(|word| find(*word)).map(weight).sum::<u32>(), index)
         });
         let nearest = scored.max().filter(|(score, _)| *score > 0).map(|(_, index)| index);
@@ -259,11 +259,7 @@ fn is_topic(word: &str) -> bool {
 }
 
 /// Returns a closure that matches the words of a claim against a line, one per call and in order.
-fn word_matcher<'a>(
-    event: Option<&'a Event>,
-    text: &'a str,
-    entries: &'a Entries,
-) -> impl FnMut((&Word, &Sought)) -> bool {
+fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> impl FnMut((&Word, &Sought)) -> bool {
     let (mut rest, mut in_columns) = (words(text), true);
     move |(word, query)| {
         let mut consume = |word: &str| {
@@ -303,13 +299,12 @@ impl Finding {
 
     /// Returns the reason why the claim fails, or `None` if it holds. `text` looks up a line by its index.
     pub fn why<'a>(&self, text: impl Fn(usize) -> &'a str) -> Option<String> {
-        let closest_hint =
-            |nearest: Option<usize>| nearest.map_or(String::new(), |index| format!("; closest line: {}", text(index)));
+        let hint = |nearest: Option<usize>| nearest.map_or(String::new(), |i| format!("; closest line: {}", text(i)));
         match self {
             Finding::Holds(_) => None,
-            Finding::Missing { by: None, nearest } => Some(format!("no matching line{}", closest_hint(*nearest))),
+            Finding::Missing { by: None, nearest } => Some(format!("no matching line{}", hint(*nearest))),
             Finding::Missing { by: Some(node), nearest } => {
-                Some(format!("{node} logged no matching line{}", closest_hint(*nearest)))
+                Some(format!("{node} logged no matching line{}", hint(*nearest)))
             }
             Finding::Came(line) => Some(format!("found a matching line: {}", text(*line))),
             Finding::Kept(property) => Some(format!("nothing breaks {}", property.short())),
@@ -425,10 +420,8 @@ impl WordParser<'_> {
 
     fn help(&self, word: &str, known: &[&str]) -> String {
         let cases = [word.to_string(), word.to_uppercase(), word.to_lowercase()];
-        let strip_punctuation = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();
-        let contains_word = |known: &&Arc<str>| {
-            known.split_whitespace().any(|known| strip_punctuation(known) == strip_punctuation(word))
-        };
+        let trim = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();
+        let contains_word = |known: &&Arc<str>| known.split_whitespace().any(|known| trim(known) == trim(word));
         let string = self.known().iter().find(contains_word);
         match cases.iter().find_map(|word| nearest(word, known.iter().copied())) {
             _ if let Some(string) = string => format!("write strings in quotation marks: {}", quote(string)),

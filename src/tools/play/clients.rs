@@ -10,10 +10,7 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 impl VirtualCluster {
     /// Submits write requests to a node in one batch. Each command has a label that identifies it in the run's output.
     pub fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
-        self.submit(
-            id,
-            requests.into_iter().filter_map(|(label, command)| Some((label, Request::for_command(command)?))),
-        )
+        self.submit(id, requests.into_iter().filter_map(|(label, cmd)| Some((label, Request::for_command(cmd)?))))
     }
 
     /// Submits read requests to a node in one batch. Each is a pair of a label for the run's output and a key.
@@ -35,13 +32,9 @@ impl VirtualCluster {
         self.input(id, inputs)
     }
 
-    fn record_reply(&mut self, request: String, text: String, entry_id: Option<EntryId>) {
-        self.work += request.len() + text.len();
-        self.trace.push(TraceItem::Client {
-            at: self.now,
-            request,
-            answer: Some(ClientAnswer { words: text, place: entry_id }),
-        });
+    fn record_reply(&mut self, request: String, words: String, place: Option<EntryId>) {
+        self.work += request.len() + words.len();
+        self.trace.push(TraceItem::Client { at: self.now, request, answer: Some(ClientAnswer { words, place }) });
     }
 
     pub fn refuse(&mut self, id: NodeId, token: Token, refusal: Refusal) {

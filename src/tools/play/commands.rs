@@ -13,7 +13,7 @@ impl VirtualCluster {
         match instruction {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
             Instruction::Lab { size, pre_vote, bug } => {
-                *self = VirtualCluster::new_automatic(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
+                *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
             Instruction::Vote(..) | Instruction::Play(..) => {

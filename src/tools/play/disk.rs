@@ -84,14 +84,10 @@ impl VirtualNode {
             self.partial_snapshot = Some(Snapshot { meta, text: String::new() });
         }
         let id = self.config.id;
-        let partial_snapshot = self
-            .partial_snapshot
-            .as_mut()
-            .filter(|partial| partial.meta == meta && partial.text.len() as u64 == offset);
-        let partial_snapshot =
-            partial_snapshot.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
-        partial_snapshot.text.push_str(&data);
-        let through = partial_snapshot.text.len() as u64;
+        let partial = self.partial_snapshot.as_mut().filter(|p| p.meta == meta && p.text.len() as u64 == offset);
+        let partial = partial.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
+        partial.text.push_str(&data);
+        let through = partial.text.len() as u64;
         if through < meta.bytes {
             self.chunk_results.push(Input::ChunkStored { meta, through });
             return Ok(());

@@ -67,25 +67,21 @@ impl Entries {
     }
 
     fn assign_id(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
-        let is_match = |requested: &&mut RequestedWrite| {
-            requested.node == node && requested.id.is_none() && requested.text == *text
-        };
-        if let Some(requested) = self.requested.iter_mut().rev().find(is_match) {
-            requested.id = Some(id);
+        let is_match = |write: &&mut RequestedWrite| write.node == node && write.id.is_none() && write.text == *text;
+        if let Some(write) = self.requested.iter_mut().rev().find(is_match) {
+            write.id = Some(id);
         }
     }
 
     /// Finds the entries that contain `string`.
     pub fn seek(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
-        for requested in
-            self.requested.iter().filter(|requested| requested.strings.iter().any(|other| **other == *string))
-        {
-            let is_unabridged = matches!(requested.text, EntryText::Text(_) | EntryText::Words(_));
-            if is_unabridged && !query.texts.contains(&&requested.text) {
-                query.texts.push(&requested.text);
+        for write in self.requested.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
+            let is_unabridged = matches!(write.text, EntryText::Text(_) | EntryText::Words(_));
+            if is_unabridged && !query.texts.contains(&&write.text) {
+                query.texts.push(&write.text);
             }
-            query.ids.extend(requested.id);
+            query.ids.extend(write.id);
         }
         query
     }

@@ -56,12 +56,8 @@ impl Score {
             }
             Some(end)
         });
-        let without_setup = |moves: usize| moves.saturating_sub(setup_moves) as u64;
-        Some(Score {
-            moves: without_setup(moves[line_count]),
-            reached: end.map(|end| without_setup(moves[end - 1])),
-            fewest,
-        })
+        let net_moves = |moves: usize| moves.saturating_sub(setup_moves) as u64;
+        Some(Score { moves: net_moves(moves[line_count]), reached: end.map(|end| net_moves(moves[end - 1])), fewest })
     }
 }
 

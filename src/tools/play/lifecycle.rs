@@ -22,12 +22,7 @@ const STEP_DURATION: Duration = Duration::from_micros(700);
 
 impl VirtualCluster {
     /// Creates the cluster for a story, with all nodes started and connected.
-    pub fn new_automatic(
-        size: u64,
-        pre_vote: bool,
-        bug: Option<Bug>,
-        disk_seed: u64,
-    ) -> Result<VirtualCluster, String> {
+    pub fn for_story(size: u64, pre_vote: bool, bug: Option<Bug>, disk_seed: u64) -> Result<VirtualCluster, String> {
         // Send one entry per message, as in the paper's figures.
         let window = Window { entries: 1, ..Window::default() };
         let mut cluster = VirtualCluster {

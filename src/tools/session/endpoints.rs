@@ -19,8 +19,8 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the timeout for the next attempt to reach a node, given the duration of the previous one. The upper bound
 /// limits the number of concurrent probes of a frozen node.
 #[doc(hidden)]
-pub fn next_attempt_timeout(last_duration: Duration) -> Duration {
-    (2 * last_duration).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
+pub fn next_attempt_timeout(latency: Duration) -> Duration {
+    (2 * latency).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
 }
 
 /// Specifies which nodes may serve a request.
@@ -86,7 +86,7 @@ pub struct Endpoint<C> {
     /// The start time of the last probe.
     probed_at: Option<Duration>,
     /// The duration of the last completed probe.
-    last_duration: Duration,
+    latency: Duration,
     supports_disk_request: bool,
 }
 
@@ -111,7 +111,7 @@ impl<C> Endpoint<C> {
             probe: None,
             outdated_up_to: 0,
             probed_at: None,
-            last_duration: Duration::ZERO,
+            latency: Duration::ZERO,
             supports_disk_request: true,
         }
     }
@@ -172,25 +172,19 @@ impl<C> Endpoints<C> {
     pub(super) fn probe(&mut self, index: usize, now: Duration, asks_disk: bool) -> Probe {
         self.last_probe_id += 1;
         let endpoint = &mut self.all[index];
-        let limit = next_attempt_timeout(
-            endpoint.probe.map_or(endpoint.last_duration, |_| endpoint.last_duration.max(PROBE_TIMEOUT)),
-        );
+        let limit =
+            next_attempt_timeout(endpoint.probe.map_or(endpoint.latency, |_| endpoint.latency.max(PROBE_TIMEOUT)));
         (endpoint.probe, endpoint.probed_at) = (Some(self.last_probe_id), Some(now));
         let (address, asks_disk) = (endpoint.address.clone(), asks_disk && endpoint.supports_disk_request);
         Probe { address, asks_disk, limit, started_at: now, endpoint: index, id: self.last_probe_id }
     }
 
     /// Records the result of a probe. Returns the index of its endpoint, or `None` if the probe is outdated.
-    pub(super) fn record(
-        &mut self,
-        now: Duration,
-        probe: &Probe,
-        result: Result<Probed<C>, NoAnswer>,
-    ) -> Option<usize> {
+    pub(super) fn record(&mut self, now: Duration, probe: &Probe, reply: Result<Probed<C>, NoAnswer>) -> Option<usize> {
         let endpoint = self.all.get_mut(probe.endpoint).filter(|endpoint| probe.id > endpoint.outdated_up_to)?;
         endpoint.probe.take_if(|newest| *newest == probe.id);
-        (endpoint.outdated_up_to, endpoint.last_duration) = (probe.id, now.saturating_sub(probe.started_at));
-        match result {
+        (endpoint.outdated_up_to, endpoint.latency) = (probe.id, now.saturating_sub(probe.started_at));
+        match reply {
             Ok(probed) => {
                 let NodeStatus { node, leader, role, term, size, .. } = probed.status;
                 match leader {
@@ -245,7 +239,7 @@ impl<C> Endpoints<C> {
     /// client's own link or name server, so the search continues until `is_late` is set and some node has replied
     /// quickly.
     pub(super) fn is_search_exhausted(&self, is_late: bool) -> bool {
-        let is_quick = |endpoint: &Endpoint<C>| endpoint.last_duration < PROBE_TIMEOUT;
+        let is_quick = |endpoint: &Endpoint<C>| endpoint.latency < PROBE_TIMEOUT;
         let has_quick_answer = self.statuses().any(|(index, _)| is_quick(&self.all[index]));
         self.all_probed() && (self.all.iter().all(is_quick) || is_late && has_quick_answer)
     }
@@ -254,13 +248,11 @@ impl<C> Endpoints<C> {
     /// wait for probes that might find a better one.
     pub(super) fn select(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
         // Nodes that are not ready rank last, and are tried round-robin.
-        let rank =
-            |index: &usize| (self.all[*index].not_ready.as_ref().map(|(when, _)| *when), self.all[*index].was_slow);
-        let first = |predicate: &dyn Fn(&Endpoint<C>) -> bool| {
-            (0..self.all.len()).filter(|index| predicate(&self.all[*index])).min_by_key(rank)
+        let rank = |i: &usize| (self.all[*i].not_ready.as_ref().map(|(when, _)| *when), self.all[*i].was_slow);
+        let first = |pred: &dyn Fn(&Endpoint<C>) -> bool| {
+            (0..self.all.len()).filter(|index| pred(&self.all[*index])).min_by_key(rank)
         };
-        let with_status =
-            |predicate: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(predicate));
+        let with_status = |pred: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(pred));
         let index = match whom {
             Whom::Leader => self.leader(must_choose),
             Whom::Anybody if self.prefers_freshest => self
@@ -297,12 +289,11 @@ impl<C> Endpoints<C> {
         let with_leader = || self.statuses().filter(|(_, status)| status.leader.is_some());
         let term = with_leader().map(|(_, status)| status.term).max()?;
         let with_leader =
-            || with_leader().filter(|(index, status)| status.term == term && self.all[*index].deposed_in != Some(term));
-        let leader = with_leader()
-            .filter(|(_, status)| status.leads())
-            .min_by_key(|(index, _)| self.all[*index].problem.is_some());
+            || with_leader().filter(|(i, status)| status.term == term && self.all[*i].deposed_in != Some(term));
+        let leader =
+            with_leader().filter(|(_, status)| status.leads()).min_by_key(|(i, _)| self.all[*i].problem.is_some());
         let followers = with_leader().filter(|(_, status)| can_choose && self.needs_redirect(status));
-        leader.or(followers.min_by_key(|(index, _)| self.all[*index].was_slow)).map(|(index, _)| index)
+        leader.or(followers.min_by_key(|(i, _)| self.all[*i].was_slow)).map(|(i, _)| i)
     }
 
     /// Returns whether the address of this follower's leader may be missing or wrong. The client requests a redirect
@@ -329,9 +320,8 @@ impl<C> Endpoints<C> {
 
     /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
-        let is_overloaded =
-            |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|problem| problem.why == Why::Crowded);
-        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_overloaded(endpoint));
+        let is_full = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|err| err.why == Why::Crowded);
+        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_full(endpoint));
         self.size.saturating_sub(down.count() as u64) > self.size / 2
     }
 }

@@ -41,9 +41,8 @@ impl LogReader {
         let Answer::End { next, commit } = page.end else { return Read::Page(page) };
         if let Some((id, text)) = self.last.clone().filter(|_| self.next.is_none()) {
             // An entry may have several strings.
-            let is_repeated =
-                |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
-            let repeated = page.items.partition_point(is_repeated);
+            let is_repeat = |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
+            let repeated = page.items.partition_point(is_repeat);
             if page.items.drain(..repeated).next_back() != Some(Answer::Entry { id, text }) {
                 return if self.local && commit < id.index { Read::Behind(id) } else { Read::Replaced(id) };
             }

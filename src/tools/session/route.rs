@@ -76,8 +76,8 @@ pub struct Route<C> {
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// The highest `unanswered_probes` of any link since the client was last idle. Estimates how long sending takes.
-    max_unanswered_probes: u32,
+    /// The highest `probes` of any link since the client was last idle. Estimates how long sending takes.
+    max_probes: u32,
 }
 
 /// The connection on which requests are sent.
@@ -91,7 +91,7 @@ struct Link<C> {
     /// The node's last log index when a probe last found progress.
     last_index: Index,
     /// The number of probes that have found progress since the last reply.
-    unanswered_probes: u32,
+    probes: u32,
     /// Whether part of a reply has arrived.
     is_receiving: bool,
 }
@@ -103,10 +103,10 @@ impl<C> Link<C> {
         let same_sync = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
         let same_entries = status.leads() && status.applied < self.last_index;
         if !same_sync && !same_entries {
-            (self.last_index, self.unanswered_probes) = (status.last.index, self.unanswered_probes + 1);
+            (self.last_index, self.probes) = (status.last.index, self.probes + 1);
         }
         let min_probes = if self.is_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
-        self.unanswered_probes >= min_probes.max(limit)
+        self.probes >= min_probes.max(limit)
     }
 }
 
@@ -114,17 +114,7 @@ impl<C> Route<C> {
     pub fn new(cluster: &Cluster, whom: Whom, timeout: Duration, now: Duration) -> Route<C> {
         let endpoints = Endpoints::new(cluster);
         let (started_at, quiet_since, last_tick) = (now, now, now);
-        Route {
-            whom,
-            retries: true,
-            endpoints,
-            link: None,
-            timeout,
-            started_at,
-            quiet_since,
-            last_tick,
-            max_unanswered_probes: 0,
-        }
+        Route { whom, retries: true, endpoints, link: None, timeout, started_at, quiet_since, last_tick, max_probes: 0 }
     }
 
     /// Detects whether the client was suspended. Call it after each clock reading. Suspended time does not count
@@ -172,15 +162,7 @@ impl<C> Route<C> {
                 self.endpoints.select(self.whom, now >= selection_deadline)
             {
                 let (last_index, is_read, is_receiving) = (status.last.index, false, false);
-                self.link = Some(Link {
-                    connection,
-                    endpoint,
-                    last_index,
-                    status,
-                    is_read,
-                    unanswered_probes: 0,
-                    is_receiving,
-                });
+                self.link = Some(Link { connection, endpoint, last_index, status, is_read, probes: 0, is_receiving });
                 self.quiet_since = now;
                 exchange.reconnected();
             } else if !self.retries && self.endpoints.is_search_exhausted(self.waited(now) >= self.timeout / 10) {
@@ -223,8 +205,7 @@ impl<C> Route<C> {
         // Keep the probe results: one of them may hold the connection to the next node.
         if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(reason);
-            (self.quiet_since, self.max_unanswered_probes) =
-                (now, self.max_unanswered_probes.max(link.unanswered_probes));
+            (self.quiet_since, self.max_probes) = (now, self.max_probes.max(link.probes));
         }
     }
 
@@ -249,9 +230,9 @@ impl<C> Route<C> {
                 // The node may have been re-elected since the connection was opened.
                 link.status = probed.status.clone();
             }
-            let max_probes = PROBES_FOR_SLOW_SEND.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
+            let limit = PROBES_FOR_SLOW_SEND.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
-                .is_broken(probed, (2 * self.max_unanswered_probes).min(max_probes))
+                .is_broken(probed, (2 * self.max_probes).min(limit))
                 .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
         }
         let can_serve = match self.whom {
@@ -270,7 +251,7 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
-            self.max_unanswered_probes = self.max_unanswered_probes.max(std::mem::take(&mut link.unanswered_probes));
+            self.max_probes = self.max_probes.max(std::mem::take(&mut link.probes));
             if std::mem::replace(&mut link.is_receiving, true) {
                 self.started_at += now.saturating_sub(self.quiet_since);
             }
@@ -293,7 +274,7 @@ impl<C> Route<C> {
         let reason = match exchange.heard(answer) {
             Heard::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);
-                self.max_unanswered_probes = if exchange.may_be_committed() { self.max_unanswered_probes } else { 0 };
+                self.max_probes = if exchange.may_be_committed() { self.max_probes } else { 0 };
                 return Ok(Some(outcome));
             }
             Heard::More => return Ok(None),
@@ -369,12 +350,8 @@ impl<C> Route<C> {
             Whom::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
             Whom::Anybody | Whom::One(_) => connected == Some(*index),
         };
-        let slow = self
-            .endpoints
-            .all
-            .iter()
-            .enumerate()
-            .filter(|(index, endpoint)| is_relevant(index) && self.is_slow(endpoint));
+        let slow =
+            self.endpoints.all.iter().enumerate().filter(|(i, endpoint)| is_relevant(i) && self.is_slow(endpoint));
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
         slow.max_by_key(|(index, endpoint)| (connected == Some(*index), endpoint.longest_sync))?.1.node
     }

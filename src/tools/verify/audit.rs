@@ -145,15 +145,11 @@ impl Audit {
         for process in self.exited.values().flatten().chain(running) {
             by_disk.entry(process.disk).or_default().push(process);
         }
-        let lost_state = by_disk
-            .values()
-            .flat_map(|processes| processes.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
+        let lost_state =
+            by_disk.values().flat_map(|runs| runs.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
         let mut sole_disks = SoleDisks::new();
         for (disk, processes) in &by_disk {
-            sole_disks
-                .entry(processes[0].last_line.node)
-                .and_modify(|sole_disks| *sole_disks = None)
-                .or_insert(Some(*disk));
+            sole_disks.entry(processes[0].last_line.node).and_modify(|sole| *sole = None).or_insert(Some(*disk));
         }
         lost_state.chain(self.cross_checks.finish(&self.terms, &sole_disks)).chain(self.terms.finish()).collect()
     }
@@ -288,9 +284,8 @@ impl Audit {
         let violations = match &line.fact {
             Fact::Start { snapshot, last, sum, .. } => {
                 let snapshot = Some(*snapshot).filter(|snapshot| snapshot.index > 0);
-                let checksum_violation =
-                    if last.index > 0 { self.terms.record_checksum(line, *last, *sum) } else { None };
-                [checksum_violation, snapshot.and_then(|snapshot| self.terms.record_commit(line, snapshot)), None]
+                let mismatch = if last.index > 0 { self.terms.record_checksum(line, *last, *sum) } else { None };
+                [mismatch, snapshot.and_then(|snapshot| self.terms.record_commit(line, snapshot)), None]
             }
             Fact::Append { span, source } => [
                 self.check_append(line, process, span, *source),

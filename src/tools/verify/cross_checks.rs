@@ -166,11 +166,10 @@ impl CrossChecks {
             let is_for_other = vote.candidate != line.node;
             return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, why));
         }
-        let term_change = self
-            .term_change(disk, term)
-            .filter(|term_change| term_change.is_term_complete || term_change.line.term < term)?;
+        let change =
+            self.term_change(disk, term).filter(|change| change.is_term_complete || change.line.term < term)?;
         let why = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
-        Some(contradiction(&term_change.line, Property::ElectedByMajority, line, why))
+        Some(contradiction(&change.line, Property::ElectedByMajority, line, why))
     }
 
     fn check_replica_claim(
@@ -180,15 +179,15 @@ impl CrossChecks {
         Claim { peer: follower, line, .. }: &Claim,
         last: EntryId,
     ) -> Option<Violation> {
-        let term_change = self.term_change(disk, line.term)?;
-        let why = match term_change.log_end {
-            _ if term_change.line.term < line.term => format!("which never was in t{}", line.term),
+        let change = self.term_change(disk, line.term)?;
+        let why = match change.log_end {
+            _ if change.line.term < line.term => format!("which never was in t{}", line.term),
             Some(log_end) if terms.log_contains(log_end, last) == Some(false) => {
                 format!("whose log ends at {log_end} in t{}", line.term)
             }
             _ => return None,
         };
         let why = format!("{} counts {last} on {follower}, {why}", line.node);
-        Some(contradiction(&term_change.line, Property::CommitByMajority, line, why))
+        Some(contradiction(&change.line, Property::CommitByMajority, line, why))
     }
 }

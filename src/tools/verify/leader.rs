@@ -73,11 +73,8 @@ impl LeaderState {
 
     fn check_commit(&self, line: &SharedEvent, Span { last, .. }: &Span, size: u64) -> Option<Violation> {
         // An entry from an earlier term can only be committed along with one from the leader's term (§5.4.2).
-        let needed = if last.term < line.term {
-            self.term_start.map(|term_start| term_start.max(last.index))
-        } else {
-            Some(last.index)
-        };
+        let needed =
+            if last.term < line.term { self.term_start.map(|start| start.max(last.index)) } else { Some(last.index) };
         let has_entry = |match_index: &&Index| needed.is_some_and(|needed| **match_index >= needed);
         let copies = 1 + self.copies.values().filter(has_entry).count();
         let (node, term) = (line.node, line.term);

@@ -34,7 +34,7 @@ pub struct Terms {
     starts: BTreeMap<Term, TermStart>,
     committed: BTreeMap<Term, CommittedRange>,
     /// The highest entry logged as committed by a node in each term. Only terms that exceed all earlier ones are kept.
-    max_commit_by_term: BTreeMap<Term, (EntryId, SharedEvent)>,
+    max_commits: BTreeMap<Term, (EntryId, SharedEvent)>,
     /// The first line that shows each entry's text.
     texts: HashMap<EntryId, SharedEvent>,
     /// The checksum of the log up to each entry, and the first line that shows it.
@@ -89,19 +89,16 @@ impl Terms {
 
     /// Records that entry `id` is committed, and checks it against the committed entries of other terms.
     pub fn record_commit(&mut self, line: &SharedEvent, id: EntryId) -> Option<Violation> {
-        let is_higher = self
-            .max_commit_by_term
-            .range(..=line.term)
-            .next_back()
-            .is_none_or(|(_, (known, _))| known.index < id.index);
+        let is_higher =
+            self.max_commits.range(..=line.term).next_back().is_none_or(|(_, (known, _))| known.index < id.index);
         if is_higher {
-            self.max_commit_by_term.insert(line.term, (id, line.clone()));
+            self.max_commits.insert(line.term, (id, line.clone()));
             // Remove the rows of later terms that this entry makes redundant.
-            while let Some((term, (known, _))) = self.max_commit_by_term.range(line.term + 1..).next()
+            while let Some((term, (known, _))) = self.max_commits.range(line.term + 1..).next()
                 && known.index <= id.index
             {
                 let term = *term;
-                self.max_commit_by_term.remove(&term);
+                self.max_commits.remove(&term);
             }
         }
         let bound = || (id.index, line.clone());
@@ -127,7 +124,7 @@ impl Terms {
     /// ended just before the term's first entry.
     fn check_leader_completeness(&self, term: Term) -> Option<Violation> {
         let start = self.starts.get(&term)?;
-        let (_, (id, committed)) = self.max_commit_by_term.range(..term).next_back()?;
+        let (_, (id, committed)) = self.max_commits.range(..term).next_back()?;
         let why =
             format!("{id} is committed, but not in the log of the leader of t{term}, which ended at {}", start.prev);
         let is_missing = self.log_contains(start.prev, *id) == Some(false);

@@ -104,9 +104,7 @@ fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
             let is_isolated = !mark.is_start
                 && !has_number(place.wrapping_sub(1), mark.number - 1)
                 && !has_number(place + 1, mark.number + 1);
-            if (has_altered_lines && is_isolated)
-                || copies.iter().any(|(_, copy)| items[*copy].event != items[first].event)
-            {
+            if (has_altered_lines && is_isolated) || copies.iter().any(|(_, i)| items[*i].event != items[first].event) {
                 continue;
             }
             copies.iter().for_each(|(_, copy)| placements[*copy] = Placement::Dropped);
@@ -129,11 +127,8 @@ fn keep_one_parse(items: &[ParsedLine], placements: &mut [Placement]) {
             continue;
         }
         let parses = &mut placements[first..end];
-        let best = parses.iter().position(|placement| *placement != Placement::Unverified).unwrap_or(0);
-        (0..)
-            .zip(parses)
-            .filter(|(number, _)| *number != best)
-            .for_each(|(_, placement)| *placement = Placement::Dropped);
+        let best = parses.iter().position(|parse| *parse != Placement::Unverified).unwrap_or(0);
+        (0..).zip(parses).filter(|(i, _)| *i != best).for_each(|(_, parse)| *parse = Placement::Dropped);
         first = end;
     }
 }

@@ -72,8 +72,7 @@ fn parse_docker_json(line: &str) -> Option<String> {
 pub fn find_embedded_start(text: &str) -> Option<usize> {
     let topic = text.rfind(" START ")?;
     // Search backwards from the topic for the timestamp and node that begin the line, four columns earlier.
-    let at =
-        (1..topic).rev().take(60).find(|at| text.get(*at..).is_some_and(|text| parse_line_head(text).is_some()))?;
+    let at = (1..topic).rev().take(60).find(|i| text.get(*i..).is_some_and(|text| parse_line_head(text).is_some()))?;
     if let Some((start, mark)) = Mark::split(&text[at..]) {
         return mark.is_start(start).then_some(at);
     }
