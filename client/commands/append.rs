@@ -73,8 +73,7 @@ fn append_lines(mut writer: Writer, key: Option<&str>, resume: Option<&str>) -> 
             || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
         Resume::parse(value).ok_or_else(|| Failure::Usage(message()))
     });
-    writer.on_session_opened =
-        Some(|token| report(format_args!("client: if this is cut off, go on with --resume {token}\n")));
+    writer.on_session = Some(|token| report(format_args!("client: if this is cut off, go on with --resume {token}\n")));
     let already_appended = resume.transpose()?.map_or(Ok(0), |token| writer.resume(token))?;
     if already_appended > 0 {
         report(format_args!("client: skipping the first {already_appended} lines, which are already appended\n"));

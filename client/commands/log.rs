@@ -50,11 +50,7 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Prints each page as it comes, from this index on.
-pub fn print_from(
-    pages: &mut PageReader,
-    from: Index,
-    print_page: fn(&Page) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
     // The commit index at the first page. This prints no later entries: on a busy cluster it would never end.
     let mut until = None;
@@ -62,7 +58,7 @@ pub fn print_from(
         let Answer::End { next, commit } = page.end else {
             return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
-        print_page(&page)?;
+        print(&page)?;
         let until = *until.get_or_insert(commit);
         if next > until {
             return Ok(());

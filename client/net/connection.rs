@@ -21,7 +21,7 @@ pub struct Connection {
     /// The read time-out that is set on the stream.
     timeout: Duration,
     /// What [`Connection::poll`] has not written yet.
-    write_buffer: VecDeque<u8>,
+    write_buf: VecDeque<u8>,
     /// How many bytes of the next line the caller knows of.
     partial_len: usize,
     /// The limit within which it was opened. Short requests get the same.
@@ -35,9 +35,8 @@ impl Connection {
         let deadline = Instant::now() + timeout;
         let mut last_error = Why::NoSuchName.into();
         for address in resolve(address, timeout)? {
-            let remaining = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
-            match TcpStream::connect_timeout(&address, remaining)
-                .and_then(|stream| Connection::from_stream(stream, timeout))
+            let left = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
+            match TcpStream::connect_timeout(&address, left).and_then(|stream| Connection::from_stream(stream, timeout))
             {
                 Ok(connection) => return Ok(connection),
                 Err(error) => last_error = classify_error(&error),
@@ -51,14 +50,7 @@ impl Connection {
         stream.set_write_timeout(Some(timeout))?;
         stream.set_read_timeout(Some(timeout))?;
         let lines = LineReader::new(stream.try_clone()?);
-        Ok(Connection {
-            stream,
-            lines,
-            timeout,
-            write_buffer: VecDeque::new(),
-            partial_len: 0,
-            request_timeout: timeout,
-        })
+        Ok(Connection { stream, lines, timeout, write_buf: VecDeque::new(), partial_len: 0, request_timeout: timeout })
     }
 
     /// Sends requests; the answers come in the same order.
@@ -73,17 +65,17 @@ impl Connection {
     /// Sends requests, and waits a moment for the next line of an answer. A node that reads slowly is no error here:
     /// the next call sends the rest.
     pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
-        self.write_buffer.extend(encode(requests).as_bytes());
-        if !self.write_buffer.is_empty() {
+        self.write_buf.extend(encode(requests).as_bytes());
+        if !self.write_buf.is_empty() {
             self.stream.set_write_timeout(Some(timeout.max(MIN_TIMEOUT))).map_err(|error| classify_error(&error))?;
-            match self.stream.write(self.write_buffer.make_contiguous()) {
-                Ok(count) => drop(self.write_buffer.drain(..count)),
+            match self.stream.write(self.write_buf.make_contiguous()) {
+                Ok(count) => drop(self.write_buf.drain(..count)),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if classify_error(&error).why == Why::Silent => {}
                 Err(error) => return Err(classify_error(&error)),
             }
         }
-        let timeout = if self.write_buffer.is_empty() { timeout } else { MIN_TIMEOUT };
+        let timeout = if self.write_buf.is_empty() { timeout } else { MIN_TIMEOUT };
         self.receive_line(timeout)?.map(decode).transpose()
     }
 

@@ -97,9 +97,8 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     };
     let start = |node| options.runner().start_hint(&[node]);
     let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
-    let lacking_entry =
-        route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
-    let no_majority = || match lacking_entry {
+    let lagging = route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
+    let no_majority = || match lagging {
         Some(status) if options.audience == Audience::Terminal => missing_entry_help(options, status.node, &stopped),
         _ => majority_help(options, &stopped),
     };

@@ -23,7 +23,7 @@ use crate::terminal::output::{Failure, report};
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 /// The client names a reason for waiting only after it has held for this long. At the end of an election, for example,
 /// the new leader has "not answered yet" for a moment.
-const REPORT_DEBOUNCE: Duration = Duration::from_millis(400);
+const DEBOUNCE: Duration = Duration::from_millis(400);
 /// A thread cannot wait for a socket and a channel at once. While it waits for an answer, it looks for the results of
 /// probes this often.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -174,17 +174,14 @@ impl ClusterConnection {
     fn report_waiting(&mut self, exchange: &impl Exchange) {
         let now = self.now();
         let waited = self.route.waited(now);
-        if self.is_quiet
-            || !(REPORT_DELAY - REPORT_DEBOUNCE..self.options.timeout).contains(&waited)
-            || self.is_answering()
-        {
+        if self.is_quiet || !(REPORT_DELAY - DEBOUNCE..self.options.timeout).contains(&waited) || self.is_answering() {
             return;
         }
         let waiting = explain::wait_reason(&self.route, &self.options.cluster);
         if waiting != self.wait_reason.0 {
             self.wait_reason = (waiting.clone(), now);
         }
-        if now < self.wait_reason.1 + REPORT_DEBOUNCE {
+        if now < self.wait_reason.1 + DEBOUNCE {
             return;
         }
         let timeout = self.reported.is_empty().then(|| match self.retries_forever {

@@ -19,8 +19,7 @@ pub fn read(names: &[String]) -> Result<Logs, Failure> {
         let read = if name == "-" {
             reader.read("(stdin)", io::stdin().lock())
         } else {
-            let read_error =
-                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&error)));
+            let read_error = |err| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&err)));
             let file = File::open(name).map_err(read_error)?;
             if file.metadata().map_err(read_error)?.is_dir() {
                 return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));

@@ -168,9 +168,9 @@ pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<
 }
 
 /// Finds the cluster if the user has not said where it is. The nodes of Compose have names that can be guessed
-/// (`configured`, if `CLUSTER_SIZE` is set), and each node knows the cluster's size. In a container the names of stopped
-/// nodes do not resolve, so a size is assumed if no node answers; with `wait_for_startup` only after the timeout.
-/// Elsewhere such names mean that Compose does not run, but perhaps `client cluster` does.
+/// (`configured`, if `CLUSTER_SIZE` is set), and each node knows the cluster's size. In a container the names of
+/// stopped nodes do not resolve, so a size is assumed if no node answers; with `wait_for_startup` only after the
+/// timeout. Elsewhere such names mean that Compose does not run, but perhaps `client cluster` does.
 pub fn discover(configured: Option<Cluster>, timeout: Duration, wait_for_startup: bool) -> Result<Cluster, Failure> {
     let is_container = container::in_container();
     let of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);

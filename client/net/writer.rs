@@ -63,7 +63,7 @@ pub struct Writer {
     committed: u64,
     /// Is called when a session begins, with the value for `--resume`. For callers that can read their input again from
     /// the beginning.
-    pub on_session_opened: Option<fn(Resume)>,
+    pub on_session: Option<fn(Resume)>,
 }
 
 impl Writer {
@@ -72,7 +72,7 @@ impl Writer {
             leader: ClusterConnection::new(options, whom),
             changes: Changes::default(),
             committed: 0,
-            on_session_opened: None,
+            on_session: None,
         }
     }
 
@@ -143,8 +143,8 @@ impl Writer {
         self.changes.push(change);
     }
 
-    /// Sends what was not sent yet, and waits for at least one answer. Committed changes go into `committed`, also before a
-    /// failure.
+    /// Sends what was not sent yet, and waits for at least one answer. Committed changes go into `committed`, also
+    /// before a failure.
     pub fn advance(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // The time since the last call does not count: the caller may have waited for its input, or its output.
         self.leader.restart_timeout();
@@ -163,7 +163,7 @@ impl Writer {
     fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         match outcome {
             Outcome::SessionOpened(session) => self
-                .on_session_opened
+                .on_session
                 .iter()
                 .for_each(|callback| callback(Resume { session, earlier_changes: self.committed })),
             Outcome::Committed(change) => {

@@ -45,20 +45,19 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
         });
     }
     let levels = || LEVELS.iter().map(|(name, text)| (*name, title(text), parse_commands(text)));
-    let is_match = |level_lines: &[Line]| {
-        common_prefix_len(level_lines, &submitted) == level_lines.len()
-            && count_goals(level_lines) == count_goals(&submitted)
+    let is_match = |level: &[Line]| {
+        common_prefix_len(level, &submitted) == level.len() && count_goals(level) == count_goals(&submitted)
     };
-    if let Some((name, _, level_lines)) = levels().find(|(.., level_lines)| is_match(level_lines)) {
+    if let Some((name, _, level)) = levels().find(|(.., level)| is_match(level)) {
         let fewest = |line: &Line| if let Instruction::Goal(fewest, _) = line.says { fewest } else { None };
-        return Ok((name, level_lines.last().and_then(fewest)));
+        return Ok((name, level.last().and_then(fewest)));
     }
-    let similarity = |(_, title, level_lines): &(_, &str, Vec<Line>)| {
-        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level_lines, &submitted))
+    let similarity = |(_, title, level): &(_, &str, Vec<Line>)| {
+        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level, &submitted))
     };
-    let (name, _, level_lines) = levels().max_by_key(similarity).ok_or("there are no levels")?;
-    let other = &submitted[common_prefix_len(&level_lines, &submitted).min(submitted.len() - 1)];
-    Err(match level_lines.get(common_prefix_len(&level_lines, &submitted)) {
+    let (name, _, level) = levels().max_by_key(similarity).ok_or("there are no levels")?;
+    let other = &submitted[common_prefix_len(&level, &submitted).min(submitted.len() - 1)];
+    Err(match level.get(common_prefix_len(&level, &submitted)) {
         Some(line) => {
             format!("not the level {name}: it has {} instead of {}", shorten(&other.words), shorten(&line.words))
         }

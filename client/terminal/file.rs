@@ -26,7 +26,7 @@ pub struct OutputKind {
     /// What an error calls such a file, like `a table of client exam`.
     pub name: &'static str,
     /// Is this the beginning of such a file, from any version of this program?
-    pub matches_head: fn(&str) -> bool,
+    pub matches: fn(&str) -> bool,
 }
 
 /// A file that is being written.
@@ -76,7 +76,7 @@ impl OutputKind {
     }
 
     fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
-        let OutputKind { flag, name: kind, matches_head: begins } = self;
+        let OutputKind { flag, name: kind, matches: begins } = self;
         let refuse = |why: String| {
             Failure::Usage(format!("{flag}: {name} {why}, so it was not overwritten; choose another name"))
         };

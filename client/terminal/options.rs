@@ -198,9 +198,7 @@ pub fn read<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocati
     let mut line = CommandLine::default();
     let parsed = args.collect::<Result<_, _>>().and_then(|args| parse(&mut line, commands, args));
     let name = line.command.map(Command::name);
-    parsed
-        .and_then(|()| interpret(line, |name| env::var(name), discover))
-        .map_err(|failure| failure.with_help_hint(name))
+    parsed.and_then(|()| interpret(line, |name| env::var(name), discover)).map_err(|failure| failure.with_hint(name))
 }
 
 fn interpret(

@@ -29,7 +29,7 @@ impl Failure {
     }
 
     /// Adds to a usage error where to find help: for this command, or in the list of all commands.
-    pub fn with_help_hint(self, command: Option<&str>) -> Failure {
+    pub fn with_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
             (Failure::Usage(why), Some(name)) => Failure::Usage(format!("{why} (see client {name} --help)")),
             (Failure::Usage(why), None) => Failure::Usage(format!("{why} (see client help all)")),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Buckets for each power of two. The upper end of a bucket is 2.2 % above its lower end.
-const BUCKETS_PER_DOUBLING: u32 = 32;
+const SUB_BUCKETS: u32 = 32;
 /// The longest bar of the drawing, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
 
@@ -46,7 +46,7 @@ impl Histogram {
     pub fn draw(&self) -> String {
         let mut powers: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
-            *powers.entry(bucket.div_ceil(BUCKETS_PER_DOUBLING)).or_default() += count;
+            *powers.entry(bucket.div_ceil(SUB_BUCKETS)).or_default() += count;
         }
         let max_count = powers.values().copied().max().unwrap_or(1);
         let (first, last) = (powers.keys().next(), powers.keys().last());
@@ -54,10 +54,7 @@ impl Histogram {
         for power in first.copied().unwrap_or(0)..=last.copied().unwrap_or(0) {
             let count = powers.get(&power).copied().unwrap_or(0);
             let bar = "█".repeat((count * MAX_BAR_WIDTH).div_ceil(max_count) as usize);
-            text.push_str(&format!(
-                "  ≤ {:>10}  {count:>9}  {bar}\n",
-                format_millis(upper_bound(power * BUCKETS_PER_DOUBLING))
-            ));
+            text.push_str(&format!("  ≤ {:>10}  {count:>9}  {bar}\n", format_millis(upper_bound(power * SUB_BUCKETS))));
         }
         text
     }
@@ -66,11 +63,11 @@ impl Histogram {
 /// The first bucket whose upper end is not below this latency.
 fn bucket_of(latency: Duration) -> u32 {
     let micros = latency.as_micros().max(1) as f64;
-    (micros.log2() * f64::from(BUCKETS_PER_DOUBLING)).ceil() as u32
+    (micros.log2() * f64::from(SUB_BUCKETS)).ceil() as u32
 }
 
 fn upper_bound(bucket: u32) -> Duration {
-    Duration::from_secs_f64((f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING)).exp2() / 1e6)
+    Duration::from_secs_f64((f64::from(bucket) / f64::from(SUB_BUCKETS)).exp2() / 1e6)
 }
 
 /// `0.42 ms`.

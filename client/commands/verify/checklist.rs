@@ -27,7 +27,7 @@ struct ProcessSpan {
     /// The node has run before: this process is a restart.
     is_restart: bool,
     /// The first line of the node's next process, if there is one.
-    next_start: Option<usize>,
+    next: Option<usize>,
 }
 
 impl ProcessSpan {
@@ -58,21 +58,15 @@ pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
 fn processes(lines: &[LogLine]) -> Vec<ProcessSpan> {
     let mut processes: Vec<ProcessSpan> = Vec::new();
     let mut last: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for (number, line) in lines.iter().enumerate() {
+    for (at, line) in lines.iter().enumerate() {
         let node = line.event.node;
         let before = last.get(&node).copied();
         match before.filter(|_| !line.is_first) {
-            Some(process) => processes[process].last = number,
+            Some(process) => processes[process].last = at,
             None => {
-                before.into_iter().for_each(|process| processes[process].next_start = Some(number));
+                before.into_iter().for_each(|process| processes[process].next = Some(at));
                 last.insert(node, processes.len());
-                processes.push(ProcessSpan {
-                    node,
-                    first: number,
-                    last: number,
-                    is_restart: before.is_some(),
-                    next_start: None,
-                });
+                processes.push(ProcessSpan { node, first: at, last: at, is_restart: before.is_some(), next: None });
             }
         }
     }
@@ -112,16 +106,15 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
         .iter()
         .filter(ended_as_leader)
         .map(|process| (process, next(process)))
-        .filter(|(process, next)| next.is_some() || process.next_start.is_some())
+        .filter(|(process, next)| next.is_some() || process.next.is_some())
         .collect();
     let starts: BTreeSet<(NodeId, usize)> = processes.iter().map(|process| (process.node, process.first)).collect();
     let winner_kept_running = |stop: &ProcessSpan, election: &usize| {
         let winner = lines[*election].event.node;
         starts.range((winner, stop.last)..(winner, *election)).next().is_none()
     };
-    let Some((process, next)) = stops
-        .iter()
-        .find_map(|(stop, election)| Some((stop, election.filter(|election| winner_kept_running(stop, election))?)))
+    let Some((process, next)) =
+        stops.iter().find_map(|(stop, next)| Some((stop, next.filter(|next| winner_kept_running(stop, next))?)))
     else {
         return match stops.first() {
             None => not_seen("no leader was stopped"),
@@ -210,7 +203,7 @@ fn restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     };
     // On a running cluster, a story keeps a crashed node isolated, and crashes it once more for its restart.
     let is_isolated = |process: &ProcessSpan| {
-        let has_crashed = process.next_start.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
+        let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
         has_crashed && !process.has_followed(lines)
     };
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
@@ -225,7 +218,7 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
         return false;
     };
     let silence = lines.last().map_or(Duration::ZERO, |line| line.event.at.saturating_sub(last.at));
-    let ended = process.next_start.is_some() || silence > *max_timeout;
+    let ended = process.next.is_some() || silence > *max_timeout;
     let leader = lines[process.first..=process.last]
         .iter()
         .find(|line| line.event.role == Role::Leader && line.event.node != process.node);
@@ -308,7 +301,7 @@ fn split_vote(lines: &[LogLine]) -> Observation {
 fn dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let leader_lines: Vec<usize> = (0..lines.len()).filter(|at| lines[*at].event.role == Role::Leader).collect();
     let stop = processes.iter().find_map(|process| {
-        let (end, restart_line) = (&lines[process.last].event, process.next_start?);
+        let (end, restart_line) = (&lines[process.last].event, process.next?);
         let leader_line = *leader_lines.get(leader_lines.partition_point(|at| *at < restart_line))?;
         let same_term = end.role == Role::Follower && lines[leader_line].event.term == end.term;
         (same_term && process.has_followed(lines)).then_some([process.last, restart_line, leader_line])

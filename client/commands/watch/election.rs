@@ -15,14 +15,13 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
         return lines.len();
     };
     let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
-    let last_reset =
-        events().rfind(|(index, event)| *index < vote_index && event.node == vote.node && resets_timer(event));
-    let (since, term) = last_reset.map_or((0, 0), |(index, event)| (index, event.term));
+    let last_reset = events().rfind(|(i, event)| *i < vote_index && event.node == vote.node && resets_timer(event));
+    let (since, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
     // A slow node may still vote in the previous election. A pre-vote is for the term after that of its line.
     let is_later = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
-    let first_event = events()
-        .find(|(index, event)| (since..vote_index).contains(index) && is_election_event(event) && is_later(event));
-    first_event.map_or(vote_index, |(index, _)| index)
+    let first_event =
+        events().find(|(i, event)| (since..vote_index).contains(i) && is_election_event(event) && is_later(event));
+    first_event.map_or(vote_index, |(i, _)| i)
 }
 
 fn is_pre_vote(event: &Event) -> bool {

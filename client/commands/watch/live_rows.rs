@@ -102,8 +102,7 @@ impl LiveRows {
             return Vec::new();
         }
         let faults = self.rows.faults().map(|faults| (&faults.last, faults_text(faults)));
-        let heartbeats =
-            self.rows.heartbeats().iter().map(|heartbeats| (&heartbeats.event, heartbeats_text(heartbeats)));
+        let heartbeats = self.rows.heartbeats().iter().map(|group| (&group.event, heartbeats_text(group)));
         let groups = faults.into_iter().chain(heartbeats).map(|(event, row_text)| {
             let text = wrap(&row_text, width - TIME_WIDTH).swap_remove(0);
             (TIME_WIDTH + columns_of(&text), self.with_time(event, &text))

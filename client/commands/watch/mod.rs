@@ -95,9 +95,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             }
         }
         // On a terminal the START row already says that the node is back.
-        let start_is_shown = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
+        let shows_start = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
         let notices: String =
-            others.into_iter().filter_map(|incoming| connection_notice(incoming, &mut lost, start_is_shown)).collect();
+            others.into_iter().filter_map(|item| connection_notice(item, &mut lost, shows_start)).collect();
         order::sort(&mut lines, WatchedLine::event);
         if (rows.is_some() || print_time > SLOW_PIPE_THRESHOLD)
             && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::event)
@@ -169,16 +169,14 @@ fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
 fn connection_notice(
     item: FeedItem,
     lost: &mut BTreeSet<NodeId>,
-    start_is_shown: impl Fn(NodeId) -> bool,
+    shows_start: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     match item {
         FeedItem::Disconnected(node, reason) => {
             lost.insert(node);
             Some(format!("-- {node} is lost: {reason}\n"))
         }
-        FeedItem::Connected(node) if lost.remove(&node) && !start_is_shown(node) => {
-            Some(format!("-- {node} is back\n"))
-        }
+        FeedItem::Connected(node) if lost.remove(&node) && !shows_start(node) => Some(format!("-- {node} is back\n")),
         _ => None,
     }
 }

@@ -85,12 +85,8 @@ impl RowBuilder {
                 return self.push_event(event);
             }
         };
-        match self
-            .heartbeats
-            .iter_mut()
-            .find(|heartbeats| (heartbeats.leader, heartbeats.event.term) == (leader, event.term))
-        {
-            Some(heartbeats) => heartbeats.add(event),
+        match self.heartbeats.iter_mut().find(|group| (group.leader, group.event.term) == (leader, event.term)) {
+            Some(group) => group.add(event),
             None => self.heartbeats.push(Heartbeats::start(leader, event)),
         }
     }

@@ -46,11 +46,9 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let source_path = path.clone();
     let processes = Arc::new(Mutex::new(Processes::new(&python, path, &network, &Arc::new(output))?));
     let (nodes, cluster) = (StudentNodes { network, processes }, Cluster::of_size(3).map_err(Failure::Usage)?);
-    let (page_nodes, restart_message) =
-        (nodes.clone(), |_| "restarted with the current version of the file".to_string());
-    let start = Box::new(move |node| {
-        page_nodes.start(&[node], &[]).map(restart_message).map_err(|error| error.message().to_string())
-    });
+    let (page_nodes, message) = (nodes.clone(), |_| "restarted with the current version of the file".to_string());
+    let start =
+        Box::new(move |node| page_nodes.start(&[node], &[]).map(message).map_err(|err| err.message().to_string()));
     let page = server::serve_cluster(&cluster, arguments, start, Box::new(nodes.clone()))?;
     let help = format!(
         "client  | commands to type here: stop 1 (kill node 1), start 1 (reload the file and restart it), quit

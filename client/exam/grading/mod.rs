@@ -37,9 +37,9 @@ use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
 
 /// The version of the checks. Add 1 with each change that can give a file another result.
 const EXAM_VERSION: u32 = 3;
-const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches_head: report::is_csv };
+const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_csv };
 const PAGE_FILE: OutputKind =
-    OutputKind { flag: "--save", name: "a page of client exam", matches_head: browser::is_standalone_page };
+    OutputKind { flag: "--save", name: "a page of client exam", matches: browser::is_standalone_page };
 
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;

@@ -19,7 +19,7 @@ use crate::terminal::output::{Failure, ProgressLine};
 /// The most threads: each has up to 20 open files, and a shell may allow 256.
 const MAX_THREADS: usize = 8;
 /// How much time may go into making the stories of one file shorter.
-const SHRINK_BUDGET_PER_FILE: Duration = Duration::from_secs(2);
+const SHRINK_BUDGET: Duration = Duration::from_secs(2);
 /// How much of it may go into one story.
 const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
 
@@ -27,7 +27,7 @@ struct QueuedFile {
     path: PathBuf,
     /// Whether its nodes start. The first thread that needs to know plays this check, and the others wait.
     nodes_start: OnceLock<bool>,
-    /// What is left of [`SHRINK_BUDGET_PER_FILE`].
+    /// What is left of [`SHRINK_BUDGET`].
     shrink_budget: Mutex<Duration>,
 }
 
@@ -67,8 +67,7 @@ pub fn start(
     threads: usize,
     saves_pages: bool,
 ) -> Result<ExamResults, Failure> {
-    let file =
-        |path| QueuedFile { path, nodes_start: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET_PER_FILE) };
+    let file = |path| QueuedFile { path, nodes_start: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET) };
     let files: Vec<QueuedFile> = paths.into_iter().map(file).collect();
     let total = files.len() * checks.len();
     let results = files.iter().map(|_| (checks.len(), Vec::new())).collect();
@@ -112,19 +111,14 @@ impl CheckQueue {
             let (file_index, check) = (next / self.checks.len(), self.checks[next % self.checks.len()]);
             let Some(file) = self.files.get(file_index) else { return };
             player.set_file(file.path.clone());
-            let results = self.run_if_nodes_start(file, check, &mut player);
+            let results = self.run_if_starts(file, check, &mut player);
             if self.finished.send(FinishedCheck { file: file_index, name: check.name, results }).is_err() {
                 return;
             }
         }
     }
 
-    fn run_if_nodes_start(
-        &self,
-        file: &QueuedFile,
-        check: &'static Check,
-        player: &mut StudentPlayer,
-    ) -> Vec<CheckOutcome> {
+    fn run_if_starts(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         let (start_check, mut results) = (&CHECKS[0], Vec::new());
         let nodes_start = *file.nodes_start.get_or_init(|| {
             let outcome = self.run_check(file, start_check, player);

@@ -131,13 +131,12 @@ fn format_row(checks: &[&Check], [file, ok, findings]: [String; 3], cell: impl F
     csv::format_row(&[vec![file], cells(first), vec![ok, findings], cells(last)].concat())
 }
 
-/// Whether a text begins with a row like that of [`csv_header`], of this or an earlier version. A spreadsheet program may
-/// have saved it with a byte order mark.
+/// Whether a text begins with a row like that of [`csv_header`], of this or an earlier version. A spreadsheet program
+/// may have saved it with a byte order mark.
 pub fn is_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let header =
-        text.split_once("\r\n").and_then(|(header, _)| header.strip_prefix("file")?.split_once(",ok,findings"));
-    header.is_some_and(|(first, last)| {
+    let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
+    row.is_some_and(|(first, last)| {
         let is_check = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
         let is_last = |name: &str| name.is_empty() || LAST_COLUMNS.contains(&name);
         !first.starts_with(|c| c != ',') && first.split(',').all(is_check) && last.split(',').all(is_last)

@@ -16,10 +16,9 @@ use crate::exam::student::world::World;
 
 /// The lab's election timeouts and times between heartbeats, in seconds, with some margin for the calls.
 const ELECTION_TIMEOUT_RANGE: Range<f64> = 5.5..11.0;
-const HEARTBEAT_INTERVAL_RANGE: Range<f64> = 1.5..5.5;
+const HEARTBEAT_RANGE: Range<f64> = 1.5..5.5;
 
-const RULE_ELECT_LEADER: &str =
-    "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
+const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
   Follow one node's output: does its timer fire, does it ask for votes, and what does it do with the answers?";
 const RULE_ONE_LEADER: &str = "There is one leader. A leader that learns of another leader becomes a follower.
   What does a leader do when it gets a heartbeat, or a vote request with a newer term?";
@@ -116,15 +115,13 @@ fn expect_append(
         let message = format!("{situation}, {leader} leads, and the client does not get True for \"{text}\"");
         return trial.fail(RULE_APPEND_RESULT, message, proof, &ok_claim);
     }
-    let has_string = |trial: &Trial, node: &NodeId| {
+    let has_text = |trial: &Trial, node: &NodeId| {
         !trial.calls(since, |call| call.to == *node && call.carries(text) && call.is_accepted()).is_empty()
     };
-    if trial
-        .wait(2.0 * trial.heartbeat_interval() + 1.0, |trial| followers.iter().all(|node| has_string(trial, node)))?
-    {
+    if trial.wait(2.0 * trial.heartbeat_interval() + 1.0, |trial| followers.iter().all(|node| has_text(trial, node)))? {
         return Ok(());
     }
-    let missing = followers.into_iter().find(|node| !has_string(trial, node)).unwrap_or(leader);
+    let missing = followers.into_iter().find(|node| !has_text(trial, node)).unwrap_or(leader);
     expect_no_exception(trial, since, text)?;
     trial.ensure_string_visible(since, text)?;
     let heartbeats = trial.calls(since, |call| call.is_heartbeat() && call.to == missing);
@@ -146,7 +143,7 @@ fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), 
 
 pub fn typical_run(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &[])?;
-    let leader = expect_leader(&mut trial, RULE_ELECT_LEADER, "three nodes run")?;
+    let leader = expect_leader(&mut trial, RULE_ELECT, "three nodes run")?;
     let elapsed = trial.now();
     trial.sleep(1.0)?;
     expect_append(&mut trial, leader, "SET 5", "all run", RULE_REPLICATE)?;
@@ -161,11 +158,7 @@ pub fn typical_run(world: &mut World) -> CheckResult {
 fn timing_remark(trial: &Trial) -> String {
     let timeout = trial.first_election_time().filter(|first| !ELECTION_TIMEOUT_RANGE.contains(first));
     let timeout = timeout.map(|first| format!("first election timeout {first:.1} s, the lab's 6 to 10 s"));
-    let beat = trial
-        .heartbeat_gaps()
-        .into_iter()
-        .max_by(f64::total_cmp)
-        .filter(|beat| !HEARTBEAT_INTERVAL_RANGE.contains(beat));
+    let beat = trial.heartbeat_gaps().into_iter().max_by(f64::total_cmp).filter(|beat| !HEARTBEAT_RANGE.contains(beat));
     let beat = beat.map(|beat| format!("heartbeats {beat:.1} s apart, the lab's 2 s"));
     let remarks: Vec<String> = timeout.into_iter().chain(beat).collect();
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
@@ -388,10 +381,8 @@ pub fn output(world: &mut World) -> CheckResult {
     let has_string =
         |node: &&NodeId| trial.has_printed(|printer, _, text| printer == **node && text.contains(TEST_STRING));
     if ALL_NODES.iter().filter(has_string).count() < 2 {
-        let calls_with_string = trial.calls(0.0, |call| call.carries(TEST_STRING));
-        silent.extend(
-            calls_with_string.first().map(|call| ("the string", call.proof_line("both must print the string"))),
-        );
+        let carriers = trial.calls(0.0, |call| call.carries(TEST_STRING));
+        silent.extend(carriers.first().map(|call| ("the string", call.proof_line("both must print the string"))));
     }
     if silent.is_empty() {
         let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };

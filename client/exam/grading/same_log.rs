@@ -27,14 +27,14 @@ pub fn same_log(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     trial.wait_between_heartbeats()?;
     trial.add_claim(&format!("see leader {}", leader.0))?;
-    let mut client_calls = Vec::new();
+    let mut calls = Vec::new();
     for text in STRINGS {
-        let client_call = trial.append_with_retries(leader, text)?;
-        if !client_call.is_truthy() {
+        let call = trial.append_with_retries(leader, text)?;
+        if !call.is_truthy() {
             return trial.inconclusive(format!("the client does not get True for \"{text}\""));
         }
         trial.add_claim(&format!("see client: append \"{text}\" ok"))?;
-        client_calls.push(client_call);
+        calls.push(call);
     }
     let mut found = holders(&mut trial)?;
     // A leader may send one string per heartbeat, and to one follower after the other.
@@ -45,17 +45,11 @@ pub fn same_log(world: &mut World) -> CheckResult {
     // A node that stores strings in another form may still have the newest one in a variable. So only a node with the
     // first string proves that this file stores them as text.
     let witness = |holders: &[NodeId]| holders.iter().copied().find(|node| first.contains(node));
-    for (client_call, holders) in client_calls.iter().zip([&first, &second]) {
-        if let (Some(node_with), Some(node_without)) =
+    for (call, holders) in calls.iter().zip([&first, &second]) {
+        if let (Some(holder), Some(other)) =
             (witness(holders), ALL_NODES.into_iter().find(|node| !holders.contains(node)))
         {
-            return fail_logs_differ(
-                &mut trial,
-                &client_calls,
-                client_call,
-                [node_with, node_without],
-                second.contains(&node_without),
-            );
+            return fail_logs_differ(&mut trial, &calls, call, [holder, other], second.contains(&other));
         }
     }
     match [first.is_empty(), second.is_empty()].iter().position(|is_empty| *is_empty) {

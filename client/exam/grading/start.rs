@@ -15,8 +15,7 @@ const STARTUP_TIMEOUT: f64 = 15.0;
 const RULE_ONE_FILE: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
-const RULE_ACCEPT_CONNECTIONS: &str =
-    "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
+const RULE_ACCEPT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
 
 pub fn starts(world: &mut World) -> CheckResult {
@@ -49,14 +48,13 @@ pub fn start_trial<'a>(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>
 
 /// Waits until all running nodes answer `is_leader()`.
 pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
-    let unresponsive_node =
-        |trial: &Trial| trial.nodes().into_iter().find(|node| trial.is_leader_response(*node).is_none());
-    trial.wait(STARTUP_TIMEOUT, |trial| unresponsive_node(trial).is_none() || trial.exited_node().is_some())?;
+    let silent_node = |trial: &Trial| trial.nodes().into_iter().find(|node| trial.is_leader_response(*node).is_none());
+    trial.wait(STARTUP_TIMEOUT, |trial| silent_node(trial).is_none() || trial.exited_node().is_some())?;
     let localhost_only = trial.nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
     if let Some(violation) = localhost_only {
         return trial.fail(violation.rule, violation.message, violation.proof, "");
     }
-    let Some(node) = trial.exited_node().or_else(|| unresponsive_node(trial)) else {
+    let Some(node) = trial.exited_node().or_else(|| silent_node(trial)) else {
         return Ok("each node answers is_leader()".to_string());
     };
     let accepts = trial.world.node(node).has_accepted;
@@ -68,10 +66,9 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
             return inconclusive(format!("{node} listens on port {port}; the lab requires 1234"));
         }
         Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
-        _ if !accepts => (
-            RULE_ACCEPT_CONNECTIONS,
-            "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()",
-        ),
+        _ if !accepts => {
+            (RULE_ACCEPT, "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()")
+        }
         _ if last_request.is_some_and(Exchange::returned_none) => {
             (RULE_SERVE_ON_PORT, "returns nothing from is_leader(): it must return True or False")
         }

@@ -128,9 +128,8 @@ impl<'a> Trial<'a> {
     /// The time of the first vote request, by the clock of its node.
     pub fn first_election_time(&self) -> Option<f64> {
         let votes = self.calls(0.0, Exchange::is_vote_request);
-        let local_times =
-            votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
-        local_times.min_by(f64::total_cmp)
+        let times = votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
+        times.min_by(f64::total_cmp)
     }
 
     /// How long elections may take: three of the lab's longest timeouts, or of the nodes' own if these are longer.
@@ -242,9 +241,7 @@ impl<'a> Trial<'a> {
             trial.calls(trial.now() - interval, Exchange::is_heartbeat).last().map(|call| trial.now() - call.at)
         };
         for _ in 0..20 {
-            if since_heartbeat(self)
-                .is_some_and(|since_heartbeat| (0.2 * interval..0.6 * interval).contains(&since_heartbeat))
-            {
+            if since_heartbeat(self).is_some_and(|age| (0.2 * interval..0.6 * interval).contains(&age)) {
                 break;
             }
             self.sleep(0.1 * interval)?;

@@ -24,7 +24,7 @@ struct Submission {
     /// The text beside the link, or in the line above it.
     name: String,
     /// `None`: this line has no link.
-    address: Option<String>,
+    url: Option<String>,
 }
 
 struct CheckedLink {
@@ -53,10 +53,10 @@ pub fn format_table(text: &str, for_spreadsheet: bool) -> String {
     rows.iter().map(line).collect()
 }
 
-fn check_submission(Submission { name, address }: Submission) -> CheckedLink {
+fn check_submission(Submission { name, url }: Submission) -> CheckedLink {
     let error_row = |result: String| CheckedLink { name: name.clone(), level: "-", score: None, result };
-    let Some(address) = address else { return error_row("no link".to_string()) };
-    let Some(story) = decode_story(&address) else { return error_row("the link is damaged".to_string()) };
+    let Some(url) = url else { return error_row("no link".to_string()) };
+    let Some(story) = decode_story(&url) else { return error_row("the link is damaged".to_string()) };
     let (level, fewest) = match find(&story) {
         Ok(found) => found,
         Err(reason) => return error_row(reason),
@@ -82,10 +82,10 @@ fn find_submissions(text: &str) -> Vec<Submission> {
     for line in &lines[header.map_or(0, |at| at + 1)..] {
         let (mut addresses, mut seen) = (Vec::new(), BTreeSet::new());
         let (mut rest, mut surrounding) = (&**line, Vec::new());
-        while let Some((before, address, after)) = next_link(rest) {
+        while let Some((before, url, after)) = next_link(rest) {
             surrounding.push(before);
-            if seen.insert(address.clone()) {
-                addresses.push(address);
+            if seen.insert(url.clone()) {
+                addresses.push(url);
             }
             rest = after;
         }
@@ -99,18 +99,17 @@ fn find_submissions(text: &str) -> Vec<Submission> {
             .find(|name| !name.is_empty());
         if addresses.is_empty() {
             let before = name.and_then(|name| pending_name.replace(name));
-            submissions.extend(before.map(|name| Submission { name, address: None }));
+            submissions.extend(before.map(|name| Submission { name, url: None }));
             continue;
         }
         let before = pending_name.take();
         if let (Some(_), Some(before)) = (&name, &before) {
-            submissions.push(Submission { name: before.clone(), address: None });
+            submissions.push(Submission { name: before.clone(), url: None });
         }
         let name = name.or(before).unwrap_or_default();
-        submissions
-            .extend(addresses.into_iter().map(|address| Submission { name: name.clone(), address: Some(address) }));
+        submissions.extend(addresses.into_iter().map(|url| Submission { name: name.clone(), url: Some(url) }));
     }
-    submissions.extend(pending_name.map(|name| Submission { name, address: None }));
+    submissions.extend(pending_name.map(|name| Submission { name, url: None }));
     submissions
 }
 

@@ -177,10 +177,8 @@ pub mod tests {
 
     /// The link with `symbol` and two hexadecimal digits for each byte that is no letter, no digit, and not in `kept`.
     fn encode(link: &str, symbol: char, kept: &str) -> String {
-        let is_kept = |byte: char| byte.is_ascii_alphanumeric() || kept.contains(byte);
-        link.chars()
-            .map(|byte| if is_kept(byte) { byte.into() } else { format!("{symbol}{:02X}", byte as u8) })
-            .collect()
+        let is_kept = |c: char| c.is_ascii_alphanumeric() || kept.contains(c);
+        link.chars().map(|c| if is_kept(c) { c.into() } else { format!("{symbol}{:02X}", c as u8) }).collect()
     }
 
     fn outlook(link: &str) -> String {

@@ -29,8 +29,8 @@ impl Output {
         Output { handler, tracebacks: Mutex::default(), last_line: Mutex::default() }
     }
 
-    /// Reads the output of a node to its end. The node runs a copy of the student's file: in its lines, the path `original`
-    /// of that file replaces the path `copy`.
+    /// Reads the output of a node to its end. The node runs a copy of the student's file: in its lines, the path
+    /// `original` of that file replaces the path `copy`.
     pub fn read(&self, node: NodeId, source: impl Read, (copy, original): (&str, &str), network: &Network) {
         let mut source = BufReader::new(source);
         loop {

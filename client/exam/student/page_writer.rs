@@ -15,9 +15,9 @@ use crate::page::note::{self, Outcome};
 use crate::terminal::json::{Json, Members, members};
 
 /// The same call to both other nodes is one line if the second one comes within this time, in seconds.
-const CALL_DEDUP_WINDOW: f64 = 1.0;
+const CALL_WINDOW: f64 = 1.0;
 /// The same exception of a node has a line only once in this time, in seconds.
-const EXCEPTION_DEDUP_WINDOW: f64 = 30.0;
+const EXCEPTION_WINDOW: f64 = 30.0;
 /// How many of the client's newest strings are recognized in calls.
 const MAX_TRACKED_STRINGS: usize = 100;
 const FOLLOWER: &str = "FOLLOWER";
@@ -31,8 +31,8 @@ struct ClockSample {
     at: f64,
     /// The node's own time.
     local: f64,
-    /// The time on the page. It is `local`, but at least 1 ms after the node's previous moment, because the page finds a
-    /// line by its time and text.
+    /// The time on the page. It is `local`, but at least 1 ms after the node's previous moment, because the page finds
+    /// a line by its time and text.
     displayed: f64,
 }
 
@@ -214,10 +214,8 @@ impl PageWriter {
     }
 
     fn is_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
-        let (window, at) = (
-            if kind == RepeatKind::Call { CALL_DEDUP_WINDOW } else { EXCEPTION_DEDUP_WINDOW },
-            self.clocks.displayed(node, at),
-        );
+        let (window, at) =
+            (if kind == RepeatKind::Call { CALL_WINDOW } else { EXCEPTION_WINDOW }, self.clocks.displayed(node, at));
         let known = self.shown.get(&(node, kind)).is_some_and(|(known, shown)| known == text && at < shown + window);
         if !known {
             self.shown.insert((node, kind), (text.to_string(), at));

@@ -27,8 +27,7 @@ const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote
   Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
 pub const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
   Which answers of request_vote() does the candidate count, and what does it compare the count with?";
-const RULE_ACK_AFTER_COMMIT: &str =
-    "The client gets True only when the entry is committed: when a majority has accepted it.
+const RULE_ACK_COMMIT: &str = "The client gets True only when the entry is committed: when a majority has accepted it.
   Does leader_receive_log() look at what the followers answered?";
 const RULE_COMMIT_NEEDS_FOLLOWER: &str =
     "The client gets True only when the entry is committed: when two of the three nodes have it.
@@ -129,15 +128,14 @@ impl History {
                 let proof = proof.chain([(*second, "the second: must be False")]);
                 return Violation::new(node, rule, format!("{node} votes twice in term {term}"), proof);
             }
-            let own_requests =
-                calls.clone().filter(|call| is_own(call) && parse_vote_request(call) == Some((*term, node)));
+            let requests = calls.clone().filter(|call| is_own(call) && parse_vote_request(call) == Some((*term, node)));
             // Some candidates vote for themselves with a call, which may come after those to the others.
             let has_voted = |call: &Exchange| match call.to == node {
                 true => call.is_truthy() && call.ended_at < Some(second.at),
                 false => call.ended_at.is_some(),
             };
-            if let Some(earlier) = own_requests.clone().find(|call| call.at < second.at)
-                && own_requests.clone().all(has_voted)
+            if let Some(earlier) = requests.clone().find(|call| call.at < second.at)
+                && requests.clone().all(has_voted)
             {
                 let proof = [(earlier, "as a candidate, it has voted for itself"), (*second, "this must be False")];
                 let message = format!("{node} is a candidate in term {term}, but votes for another node");
@@ -218,7 +216,7 @@ impl History {
         let (rule, reason) = match carriers.is_empty() {
             true if self.nodes.iter().all(is_stopped) => (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped"),
             true => (RULE_REPLICATE, "no follower accepted the string"),
-            false => (RULE_ACK_AFTER_COMMIT, "no follower accepted the string"),
+            false => (RULE_ACK_COMMIT, "no follower accepted the string"),
         };
         let proof = carriers.into_iter().take(4).map(|call| (call, "")).chain([(client_call, "this must not be True")]);
         Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), proof)
@@ -249,11 +247,10 @@ impl History {
     pub fn check_story(&self) -> Vec<Violation> {
         let client_calls = self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_STRINGS);
         let is_visible = |call: &&Exchange| call.appended_text().is_some_and(|text| self.is_traceable(call, text));
-        let missed = |client_call: &Exchange| {
+        let missed = |append: &Exchange| {
             // Only if all nodes have run since the string came.
-            let others =
-                self.started_at.keys().filter(|node| **node != client_call.to && self.disturbed_at < client_call.at);
-            others.copied().find_map(|node| self.check_missed_follower(client_call, node, f64::INFINITY))
+            let others = self.started_at.keys().filter(|node| **node != append.to && self.disturbed_at < append.at);
+            others.copied().find_map(|node| self.check_delivery(append, node, f64::INFINITY))
         };
         let strings = client_calls
             .filter(is_visible)
@@ -272,42 +269,40 @@ impl History {
     fn check_newest_string(&self, now: f64) -> Option<Violation> {
         let mut strings =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
-        let client_call = strings.next()?;
-        let (text, quiet_since) = (client_call.appended_text()?, client_call.at - MAX_HEARTBEAT_INTERVAL);
+        let append = strings.next()?;
+        let (text, quiet_since) = (append.appended_text()?, append.at - MAX_HEARTBEAT_INTERVAL);
         let last_ended = strings.clone().next().map_or(Some(0.0), |last| last.ended_at)?;
         if last_ended >= quiet_since || self.disturbed_at >= quiet_since || !self.link_faults.is_empty() {
             return None;
         }
         // A call that carries it may still be under way, or may belong to an earlier request with the same string.
         let is_repeated = strings.any(|call| call.carries(text));
-        if now <= client_call.ended_at? + DELIVERY_MARGIN || is_repeated || !self.is_traceable(client_call, text) {
+        if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.is_traceable(append, text) {
             return None;
         }
-        let leader = Caller::Node(client_call.to);
-        let heartbeats =
-            self.peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..).take_while(|call| call.at < client_call.at);
+        let leader = Caller::Node(append.to);
+        let heartbeats = self.peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..).take_while(|call| call.at < append.at);
         let heartbeats = heartbeats.filter(|call| call.from == leader && call.is_heartbeat() && call.is_accepted());
         let followers: BTreeSet<NodeId> = heartbeats.map(|call| call.to).collect();
         if followers.is_empty() {
             return None;
         }
-        self.check_unreplicated_ack(client_call)
-            .or_else(|| followers.into_iter().find_map(|node| self.check_missed_follower(client_call, node, now)))
+        self.check_unreplicated_ack(append)
+            .or_else(|| followers.into_iter().find_map(|node| self.check_delivery(append, node, now)))
     }
 
     /// The client has heard True. Since then the leader has called this node twice, and never with the string.
-    fn check_missed_follower(&self, client_call: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
-        let text = client_call.appended_text().filter(|_| client_call.is_truthy())?;
-        let calls = self.peer_calls(client_call.at..).filter(|call| call.to == node);
+    fn check_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
+        let text = append.appended_text().filter(|_| append.is_truthy())?;
+        let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
         let heartbeats: Vec<_> =
-            calls.clone().filter(|call| call.is_heartbeat() && Some(call.at) > client_call.ended_at).collect();
+            calls.clone().filter(|call| call.is_heartbeat() && Some(call.at) > append.ended_at).collect();
         let [first, second, ..] = heartbeats[..] else { return None };
-        let all_accepted =
-            heartbeats.iter().all(|call| call.from == Caller::Node(client_call.to) && call.is_accepted());
+        let all_accepted = heartbeats.iter().all(|call| call.from == Caller::Node(append.to) && call.is_accepted());
         if calls.clone().any(|call| call.carries(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
             return None;
         }
-        let proof = [(client_call, "committed, says the leader"), (first, "without it"), (second, "without it")];
+        let proof = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
         Violation::new(
             node,
             RULE_REPLICATE,

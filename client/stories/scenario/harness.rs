@@ -32,7 +32,7 @@ const MAX_LINES: usize = 500_000;
 /// Why a scenario ends early.
 pub enum PlayError {
     /// A claim does not hold, and why.
-    ClaimViolated(String),
+    Violation(String),
     /// The scenario could not be played.
     Failed(Failure),
 }

@@ -214,8 +214,8 @@ impl Interpreter<'_> {
         self.send_faults(nodes, |_| vec![Fault::Timer { runs }])
     }
 
-    /// Lets all messages arrive, with those that they cause. The messages of the first node in `pending_senders` arrive first:
-    /// so an election with several candidates ends as in virtual time.
+    /// Lets all messages arrive, with those that they cause. The messages of the first node in `pending_senders` arrive
+    /// first: so an election with several candidates ends as in virtual time.
     fn deliver_all(&mut self) -> PlayResult {
         let pending_senders = std::mem::take(&mut self.pending_senders);
         while self.is_holding && pending_senders.len() > 1 {
@@ -485,8 +485,8 @@ impl Interpreter<'_> {
             }
         };
         match finding.why(|at| self.harness.text(at)) {
-            Some(reason) if self.base == EntryId::ZERO => Err(PlayError::ClaimViolated(line.error_message(&reason))),
-            Some(reason) => Err(PlayError::ClaimViolated(
+            Some(reason) if self.base == EntryId::ZERO => Err(PlayError::Violation(line.error_message(&reason))),
+            Some(reason) => Err(PlayError::Violation(
                 line.error_message(&format!("expected that {}: {reason}", claim.to_sentence())),
             )),
             None => {

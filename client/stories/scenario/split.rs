@@ -46,11 +46,11 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
     // The cluster must go on, even after a failure.
     let heal_result = harness.heal();
     let failure = |error| match error {
-        PlayError::ClaimViolated(reason) => Failure::Failed(reason),
+        PlayError::Violation(reason) => Failure::Failed(reason),
         PlayError::Failed(failure) => failure,
     };
     let term = result.map_err(|error| match error {
-        PlayError::ClaimViolated(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
+        PlayError::Violation(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
             let start = options.runner().start_hint(&Vec::from_iter(harness.dead.keys().copied()));
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start}"))
         }

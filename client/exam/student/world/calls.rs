@@ -72,12 +72,11 @@ impl World {
         let stream = connection.stream(from_callee);
         stream.bytes.extend_from_slice(data);
         stream.is_closed |= data.is_empty();
-        while let Some(message) =
-            self.connections.get_mut(&number).and_then(|conn| conn.stream(from_callee).next_message())
+        while let Some(msg) = self.connections.get_mut(&number).and_then(|conn| conn.stream(from_callee).next_message())
         {
             match from_callee {
-                true => self.on_response(number, at, message)?,
-                false => self.on_request(number, at, message)?,
+                true => self.on_response(number, at, msg)?,
+                false => self.on_request(number, at, msg)?,
             }
         }
         if data.is_empty() {
@@ -131,8 +130,7 @@ impl World {
         }
         self.notify_closed(number, !by_callee || is_quiet, by_callee || is_quiet);
         if is_quiet {
-            self.connections
-                .retain(|other, conn| *other != number || !conn.requests.is_closed || !conn.responses.is_closed);
+            self.connections.retain(|id, conn| *id != number || !conn.requests.is_closed || !conn.responses.is_closed);
         }
     }
 
@@ -143,18 +141,16 @@ impl World {
 
     /// Tells the caller, the called node, or both that the connection is closed.
     fn notify_closed(&mut self, number: u64, at_caller: bool, at_callee: bool) {
-        let Some(&HeldConnection { from, to, caller_pid: caller, callee_pid: called, .. }) =
-            self.connections.get(&number)
-        else {
+        let Some(&HeldConnection { from, to, caller_pid, callee_pid, .. }) = self.connections.get(&number) else {
             return;
         };
         if let Caller::Node(from) = from
             && at_caller
         {
-            self.enqueue(from, caller, &format!("close {}", 2 * number), b"");
+            self.enqueue(from, caller_pid, &format!("close {}", 2 * number), b"");
         }
         if at_callee {
-            self.enqueue(to, called, &format!("close {}", 2 * number + 1), b"");
+            self.enqueue(to, callee_pid, &format!("close {}", 2 * number + 1), b"");
         }
     }
 
@@ -163,11 +159,11 @@ impl World {
         &mut self,
         from: Caller,
         to: NodeId,
-        call: MethodCall,
+        request: MethodCall,
         local_time: Option<(NodeId, f64)>,
     ) -> usize {
         let (at, number) = (self.next_event_time(local_time), self.history.calls.len());
-        self.history.calls.push(Exchange { number, at, from, to, request: call, ended_at: None, response: None });
+        self.history.calls.push(Exchange { number, at, from, to, request, ended_at: None, response: None });
         // The page shows a call of the examiner only when it is answered.
         if from != Caller::Examiner {
             self.history.events.push((at, RunEvent::CallStarted(number)));
@@ -303,12 +299,11 @@ impl World {
     /// The node whose answer this one waits for.
     pub fn awaited_node(&self, node: NodeId) -> Option<NodeId> {
         let is_waiting = |(number, conn): &(&u64, &HeldConnection)| {
-            let is_open =
-                !conn.pending_calls.is_empty() || self.in_flight.iter().any(|message| message.connection == **number);
+            let is_open = !conn.pending_calls.is_empty() || self.in_flight.iter().any(|msg| msg.connection == **number);
             conn.from == Caller::Node(node) && !conn.requests.is_closed && is_open
         };
         // A datagram may be a request, or the answer to one.
-        let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
+        let mut datagrams = self.in_flight.iter().filter(|msg| matches!(msg.kind, MessageKind::Datagram(_)));
         let other = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
         self.connections.iter().find(is_waiting).map(|(_, conn)| conn.to).or_else(|| datagrams.find_map(other))
     }
@@ -316,11 +311,10 @@ impl World {
     /// The first message under way that is no vote request, as a story names it: `1->3.2`.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
-        let is_request =
-            |message: &HeldMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
-        let index = self.in_flight.iter().position(|message| !is_request(message))?;
+        let is_request = |msg: &HeldMessage| msg.kind == MessageKind::Call && calls[msg.call].is_vote_request();
+        let index = self.in_flight.iter().position(|msg| !is_request(msg))?;
         let HeldMessage { from, to, .. } = self.in_flight[index];
-        let on_same_link = self.in_flight[..=index].iter().filter(|message| (message.from, message.to) == (from, to));
+        let on_same_link = self.in_flight[..=index].iter().filter(|msg| (msg.from, msg.to) == (from, to));
         Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
     }
 

@@ -34,11 +34,9 @@ impl World {
             Instruction::Run(time) => self.run(*time)?,
             Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver(messages) => {
-                self.take_messages(messages)?.into_iter().try_for_each(|message| self.deliver_and_run(message))?;
+                self.take_messages(messages)?.into_iter().try_for_each(|msg| self.deliver_and_run(msg))?;
             }
-            Instruction::Drop(messages) => {
-                self.take_messages(messages)?.into_iter().for_each(|message| self.lose(message))
-            }
+            Instruction::Drop(messages) => self.take_messages(messages)?.into_iter().for_each(|msg| self.lose(msg)),
             Instruction::Crash(nodes) => {
                 let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
                 if let Some(node) = nodes.iter().find(is_down) {

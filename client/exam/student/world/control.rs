@@ -85,8 +85,8 @@ pub enum ProcessMessage {
     Flushed,
     /// Asks whether another node runs, and whether it can be called at this port.
     Resolve(NodeId, Option<u16>),
-    /// The process listens on this port. `is_localhost_only`: at localhost alone.
-    Listening { port: u16, is_udp: bool, is_localhost_only: bool },
+    /// The process listens on this port. `is_local`: at localhost alone.
+    Listening { port: u16, is_udp: bool, is_local: bool },
     /// The process no longer listens on this port.
     PortClosed { port: u16, is_udp: bool },
     /// For the first time, the program accepts a connection to the lab's port.
@@ -188,11 +188,9 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         ["flushes"] => ProcessMessage::Flushed,
         ["seek", other] => ProcessMessage::Resolve(node(other)?, None),
         ["call", other, port] => ProcessMessage::Resolve(node(other)?, Some(port.parse().ok()?)),
-        ["serves", port, kind, scope] => ProcessMessage::Listening {
-            port: port.parse().ok()?,
-            is_udp: kind == "udp",
-            is_localhost_only: scope == "own",
-        },
+        ["serves", port, kind, scope] => {
+            ProcessMessage::Listening { port: port.parse().ok()?, is_udp: kind == "udp", is_local: scope == "own" }
+        }
         ["closes", port, kind] => ProcessMessage::PortClosed { port: port.parse().ok()?, is_udp: kind == "udp" },
         ["accepts"] => ProcessMessage::Accepted,
         ["connects", end] => ProcessMessage::Connected { end: end.parse().ok()? },

@@ -27,7 +27,8 @@ impl World {
         abort_run(format!("the nodes are still busy after {MAX_STEPS_PER_INSTANT} turns"))
     }
 
-    /// Lets the node's own time pass up to this limit. With `stop_on_call`, it stops earlier when the node calls another one.
+    /// Lets the node's own time pass up to this limit. With `stop_on_call`, it stops earlier when the node calls
+    /// another one.
     pub fn run_node(&mut self, id: NodeId, limit: f64, stop_on_call: bool) -> Result<(), Halt> {
         self.node(id).has_called = false;
         for _ in 0..MAX_STEPS_PER_INSTANT {
@@ -123,9 +124,9 @@ impl World {
                 }
                 ProcessMessage::Sent { end, at, data } => self.on_data(end / 2, end % 2 == 1, at, &data)?,
                 ProcessMessage::Datagram { to, ports, data } => self.send_datagram(id, to, ports, data)?,
-                ProcessMessage::Listening { port, is_udp, is_localhost_only: is_hidden } => {
+                ProcessMessage::Listening { port, is_udp, is_local } => {
                     if (port, is_udp) == (LAB_PORT, false) {
-                        let state = if is_hidden { NodeState::LocalhostOnly } else { NodeState::Serving(LAB_PORT) };
+                        let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(LAB_PORT) };
                         self.history.nodes.insert(id, state);
                     }
                     self.node(id).ports.insert((port, is_udp), process.pid);
@@ -179,11 +180,9 @@ impl World {
         }
         let timer_round =
             |node: &HeldNode| Some(((node.next_timer()? - node.clock_offset) / ROUND_SECONDS + EPSILON) as u64);
-        let timer_rounds = self.nodes.values().filter_map(timer_round);
-        let next_event = timer_rounds
-            .chain(self.in_flight.iter().map(|message| message.arrival_round))
-            .map(|round| round.max(now))
-            .min();
+        let timers = self.nodes.values().filter_map(timer_round);
+        let next_event =
+            timers.chain(self.in_flight.iter().map(|msg| msg.arrival_round)).map(|round| round.max(now)).min();
         let next_poll = now.next_multiple_of(LEADER_POLL_ROUNDS);
         let next = next_event.map_or(next_poll, |next_event| next_event.min(next_poll));
         if next >= end {
@@ -192,16 +191,14 @@ impl World {
         }
         self.set_round(next);
         // One at a time: a connection closes only after its last message.
-        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= next) {
-            let message = self.in_flight.remove(index);
-            self.deliver(message)?;
+        while let Some(index) = self.in_flight.iter().position(|msg| msg.arrival_round <= next) {
+            let msg = self.in_flight.remove(index);
+            self.deliver(msg)?;
         }
         if next == next_poll {
             self.poll_leaders()?;
         }
-        let is_busy = |node: &HeldNode| {
-            !node.inbox.is_empty() || timer_round(node).is_some_and(|timer_round| timer_round <= next)
-        };
+        let is_busy = |node: &HeldNode| !node.inbox.is_empty() || timer_round(node).is_some_and(|round| round <= next);
         let busy = self.nodes.iter().filter(|(_, node)| is_busy(node));
         let busy: Vec<_> = busy.map(|(id, node)| (*id, node.now + 0.99 * ROUND_SECONDS)).collect();
         self.run_concurrently(&busy)?;
@@ -220,16 +217,15 @@ impl World {
     /// Lets these nodes run at the same time, each up to its limit. Their messages are answered in a fixed order, so
     /// the run is the same each time.
     fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), Halt> {
-        let (single_process, multi_process): (Vec<_>, Vec<_>) =
-            nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
-        single_process.iter().for_each(|(id, limit)| self.resume_process(*id, 0, *limit, false));
-        for (id, limit) in single_process {
+        let (single, multi): (Vec<_>, Vec<_>) = nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
+        single.iter().for_each(|(id, limit)| self.resume_process(*id, 0, *limit, false));
+        for (id, limit) in single {
             self.wait_until_idle(id, 0)?;
             if self.deliver_loopback(id)? {
                 self.run_node(id, limit, false)?;
             }
         }
-        multi_process.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
+        multi.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
     }
 
     /// All nodes act on the messages that have arrived. A node that owes an answer, and does not wait for one, may take
