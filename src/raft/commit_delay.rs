@@ -1,20 +1,20 @@
-//! Under load, the next entry carries the commit index. The Raft paper leaves open when a leader sends it.
+//! Extension: under load, a new commit index is sent with the next entry. The Raft paper leaves this timing open.
 //!
-//! Usually a leader sends a new commit index at once, so that all nodes log COMMIT together. But with one busy client,
-//! half of all messages would carry nothing else. So while appends follow each other quickly, the commit index waits
-//! for the next AppendEntries. If none is due within `policy::COMMIT_DELAY`, it is sent alone.
+//! Normally the leader sends a new commit index at once, so that all nodes log COMMIT together. With one busy client,
+//! half of all messages would then carry nothing else. During a burst of appends, the commit index therefore waits for
+//! the next AppendEntries, but for at most `policy::COMMIT_DELAY`.
 
 use std::time::Duration;
 
 use super::state::Raft;
 
 impl Raft {
-    /// Counts an append that a client has sent. A caller that does this must step at [`Raft::commit_delayed_until`].
+    /// Counts a client's append, to detect a burst. The caller must then step at [`Raft::commit_delayed_until`].
     pub(crate) fn count_append(&mut self, now: Duration) {
         self.append_rate.record(now);
     }
 
-    /// Until when a new commit index waits for an entry. `None`: it does not wait.
+    /// Returns the time until which a new commit index is held back, or `None` if it is sent at once.
     pub(crate) fn commit_delayed_until(&self) -> Option<Duration> {
         self.append_rate.end(self.now)
     }
@@ -29,7 +29,7 @@ mod tests {
     use crate::raft::rules::Paper;
     use crate::types::{Command, DiskId, NodeId, Persistent};
 
-    /// Gives the input to the first node, and delivers all messages that follow. Returns their number.
+    /// Steps the first node with `input`, and delivers all resulting messages. Returns their number.
     fn run_until_idle(nodes: &mut [Raft], now: Duration, input: Input) -> usize {
         let (mut inputs, mut messages) = (vec![(0, input)], 0);
         while !inputs.is_empty() {

@@ -1,4 +1,4 @@
-//! Log compaction (§7): when a snapshot replaces the beginning of the log.
+//! Log compaction (§7): decides when to take a snapshot, and discards the entries that it covers.
 
 use super::state::{Raft, State};
 use crate::event::Fact;
@@ -6,9 +6,9 @@ use crate::policy::LogFiles;
 use crate::types::{Identity, Index, Record, SnapshotMeta};
 
 impl Raft {
-    /// The opening records of a new log file: the base at `index`, term and vote, the disks, and the entries after
-    /// `index`. A snapshot holds everything through `index`, or soon will. `index` lies between the log's base and the
-    /// commit index.
+    /// Returns the first records of a new log file: the base at `index`, the term and vote, the registered disks, and
+    /// the entries after `index`. A snapshot covers the log up to `index`, or soon will. `index` must be between the
+    /// log's base and the commit index.
     pub fn opening(&self, index: Index) -> Vec<Record> {
         let id = self.log.id(index).filter(|_| index <= self.commit_index());
         let id = id.unwrap_or_else(|| panic!("a snapshot through {index}, committed is {}", self.commit_index()));
@@ -21,8 +21,7 @@ impl Raft {
         records
     }
 
-    /// Must the node begin a new log file, with a snapshot of all before it (§7)? Returns the index through
-    /// which the snapshot goes: the last applied one.
+    /// If the log is long enough for a snapshot, returns the last index that it should cover.
     pub fn snapshot_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
@@ -31,18 +30,18 @@ impl Raft {
         self.compactable_index().filter(|_| due)
     }
 
-    /// May a new log file begin now? Yes, if an applied entry is in no snapshot.
+    /// Returns the last applied index, unless the current snapshot already covers it.
     pub(crate) fn compactable_index(&self) -> Option<Index> {
         Some(self.last_applied).filter(|applied| *applied > self.log.base().index)
     }
 
-    /// The snapshot that replaces the beginning of the log.
+    /// Returns the snapshot that replaces the beginning of the log.
     pub fn snapshot(&self) -> Option<SnapshotMeta> {
         self.snapshot
     }
 
-    /// Is this leader sending a snapshot to a follower? Then a new one should wait: the follower would have to begin
-    /// again.
+    /// Returns true if this leader is sending its snapshot to a live follower. A new snapshot would restart that
+    /// transfer.
     pub fn is_sending_snapshot(&self) -> bool {
         let State::Leader(leader) = &self.state else { return false };
         let timeout = self.config.election_timeout.0;

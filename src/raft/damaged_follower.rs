@@ -1,4 +1,4 @@
-//! Extension: a follower that has lost entries after acknowledging them. The Raft paper assumes that disks are reliable.
+//! Extension: a follower that has lost acknowledged entries. The Raft paper assumes that disks are reliable.
 //!
 //! Damage at the end of a log file looks like an interrupted write, so the follower removes those entries at startup.
 //! In the paper, matchIndex never decreases, and the leader would never send them again. Here it resets matchIndex.

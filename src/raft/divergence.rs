@@ -1,13 +1,14 @@
-//! Logs that contradict each other.
+//! Extension: detects logs that have diverged after a restore from backup. The Raft paper does not have this.
 //!
-//! In Raft, committed entries are equal on all nodes. That no longer holds if nodes were started from copies of
-//! different ages, as a backup of a running cluster makes them. The nodes with the older copies can elect a leader,
-//! which lacks entries that the newest copy has committed. Two logs can even have different entries with the same index
-//! and term: the older copies do not know that the term was used before, and use it again.
+//! Raft guarantees that committed entries are the same on all nodes. That breaks if the nodes are restored from copies
+//! of different ages, such as backups of a running cluster. The nodes with the older copies can elect a leader that
+//! lacks entries which the newest copy has committed. They can also reuse a term, so that two logs have different
+//! entries with the same index and term.
 //!
-//! So a follower acknowledges only entries that it has compared. Each AppendEntries has the checksum of the leader's
-//! log through `prev`. If the follower's snapshot has replaced that part of its log, it asks the leader to go on where
-//! the snapshot ends. A follower that finds a contradiction keeps its log, prints one ERROR line, and takes no entries.
+//! A follower therefore compares contents before it acknowledges entries: each AppendEntries carries the checksum of
+//! the leader's log up to `prev`. If the follower has compacted that part of its log, it asks the leader to continue at
+//! the end of its snapshot. A follower that detects a divergence keeps its log, prints one ERROR line, and accepts no
+//! entries.
 
 use super::ready::AppendEntries;
 use super::state::{Raft, State};
@@ -52,14 +53,15 @@ impl Raft {
         self.diverged_at = None;
     }
 
-    /// The leader's `prev` is in this node's snapshot, where nothing can be compared but the end.
+    /// Rejects a request whose `prev` is inside this node's snapshot. Only the end of a snapshot can be compared.
     pub(super) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         let conflict = Conflict::Lacks(self.log.base().index + 1);
         self.send(leader, Body::Rejected { prev, conflict, round });
     }
 
-    /// The follower's snapshot has replaced `prev`. The leader goes on where the snapshot ends, at `end`. It has that
-    /// entry, because a leader has all that was ever committed. If not, it says so, and the follower knows why.
+    /// Continues at the end of the follower's snapshot, which has replaced `prev`. A leader normally has that entry,
+    /// because it has all committed entries. Otherwise it sends a `prev` with term 0, which the follower reports as a
+    /// divergence.
     pub(super) fn probe_after_follower_snapshot(&mut self, follower: NodeId, prev: Index, snapshot_index: Index) {
         let (has_entry, base, commit) =
             (snapshot_index <= self.log.last().index, self.log.base().index, self.commit_index());
@@ -77,8 +79,8 @@ impl Raft {
         }
     }
 
-    /// The first of the leader's entries, `prev` included, that contradicts this node's log: another one is committed
-    /// in its place, or this node has another one with the same id. `prev` is in this node's log.
+    /// Returns the first entry of the request, including `prev`, that conflicts with a committed entry, or that has the
+    /// id of a local entry but different contents. `prev` must be in this node's log.
     fn find_divergence(&self, request: &AppendEntries) -> Option<EntryId> {
         let prev = request.prev;
         if self.log.id(prev.index) == Some(prev) && request.checksum.is_some_and(|sum| sum != self.log.sum(prev.index))
@@ -94,7 +96,7 @@ impl Raft {
         request.entries.iter().find(differs).map(|entry| entry.id)
     }
 
-    /// The leader has no entry where this node's snapshot ends, or did end when this node asked.
+    /// Handles a leader whose log ends before `index`, where this node's snapshot ended when it asked.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
             let theirs = EntryId::new(index, 0);
@@ -102,7 +104,7 @@ impl Raft {
         }
     }
 
-    /// How the leader's log differs from this one at `theirs`, in words. Term 0: it ends before that index.
+    /// Describes how the logs differ at the leader's entry `theirs`. Term 0 means that the leader has no entry there.
     pub(super) fn describe_divergence(&self, theirs: EntryId) -> String {
         match self.log.id(theirs.index).unwrap_or(self.log.base()) {
             mine if theirs.term == 0 => format!("{mine} is committed here, but the leader's log ends earlier"),
@@ -111,9 +113,8 @@ impl Raft {
         }
     }
 
-    /// The leader's log contradicts this one at `theirs` or before it. This node keeps its log and takes nothing from
-    /// the leader. It answers, so that the connection stays, but the answer counts neither as a copy nor as a sign that
-    /// the leader still leads.
+    /// Refuses a leader whose log diverges at or before `theirs`. The reply keeps the connection open, but the leader
+    /// counts it neither as an acknowledgement nor for check-quorum.
     pub(super) fn refuse_leader_log(&mut self, leader: NodeId, theirs: EntryId, description: &str) {
         if self.diverged_at.replace(theirs.index).is_none() {
             self.report_error(format!(

@@ -71,7 +71,7 @@ impl Raft {
     }
 }
 
-// Figure 2: rules for followers. `receive` in `mod.rs` calls the handlers that "respond to RPCs".
+// Figure 2: rules for followers. `on_message` in `mod.rs` calls the handlers that "respond to RPCs".
 impl Raft {
     /// "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to
     /// candidate: convert to candidate." `accept_leader` and `on_request_vote` reset the timer in those two cases.

@@ -1,4 +1,4 @@
-//! What only a leader has (Figure 2, "volatile state on leaders").
+//! Figure 2's "volatile state on leaders", and the client requests that are pending on the leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -8,25 +8,25 @@ use super::rules::majority_reached;
 use crate::event::PeerState;
 use crate::types::{Index, NodeId, Token};
 
-/// How many client entries, and bytes of memory in them, may wait to be committed before a leader says "busy".
+/// Limits on the uncommitted client entries. Beyond them, the leader replies `busy`.
 const MAX_PENDING_ENTRIES: usize = 16 * 1024;
 const MAX_PENDING_BYTES: usize = 64 * 1024 * 1024;
 
 #[derive(Clone, Debug)]
 pub struct Leader {
     pub progress: BTreeMap<NodeId, Progress>,
-    /// The requests that wait for their entry to be committed, in the order of the log.
+    /// The client requests whose entries are not committed yet, in log order.
     pub pending_writes: VecDeque<(Index, Token)>,
-    /// What the waiting entries take in memory.
+    /// The memory used by those entries.
     pending_bytes: usize,
-    /// This step ends with a heartbeat.
+    /// True if this step ends with a heartbeat.
     pub heartbeat_due: bool,
-    /// This step begins a new round: it sends an AppendEntries to every follower. An answer to it proves that the
-    /// follower had not moved on to a newer term when the round began.
+    /// True if this step starts a new round, by sending an AppendEntries to every follower. A reply proves that the
+    /// follower was still in this term when the round started (`reads.rs`).
     pub starts_round: bool,
-    /// The last round; each AppendEntries carries it, and so does the answer.
+    /// The number of the current round. Each AppendEntries carries it, and the reply repeats it.
     pub round: u64,
-    /// The waiting reads, each with the round that a majority must answer.
+    /// Each read waits until a majority has replied to the given round.
     pub pending_reads: VecDeque<(u64, Token)>,
 }
 
@@ -43,12 +43,12 @@ impl Leader {
         }
     }
 
-    /// `next_index` and `match_index` of each follower.
+    /// Returns each follower with its `next_index` and `match_index`.
     pub fn indexes(&self) -> Vec<(NodeId, Index, Index)> {
         self.progress.iter().map(|(peer, progress)| (*peer, progress.next_index, progress.match_index)).collect()
     }
 
-    /// The followers whose connection is not known to be down.
+    /// Returns the followers whose connection is not known to be down.
     pub fn reachable_followers(
         &mut self,
         links: &BTreeMap<NodeId, PeerState>,
@@ -63,17 +63,17 @@ impl Leader {
         std::mem::take(&mut self.starts_round)
     }
 
-    /// What a majority has reached, if the leader itself is at `leader_value`.
+    /// Returns the highest value that a majority has reached, including the leader.
     pub fn reached_by_majority<T: Ord + Copy>(&self, leader_value: T, follower_value: impl Fn(&Progress) -> T) -> T {
         majority_reached(self.progress.values().map(follower_value).chain([leader_value]).collect())
     }
 
-    /// The latest time at or after which a majority has answered; the leader itself counts as answering now.
+    /// Returns the latest time since which a majority has replied. The leader itself counts as replying `now`.
     pub fn last_majority_contact(&self, now: Duration) -> Duration {
         self.reached_by_majority(now, |progress| progress.last_contact)
     }
 
-    /// The request waits until the entry at `index` is committed. `false`: too much waits already.
+    /// Registers a request that waits for the entry at `index`. Returns false if too many are pending.
     pub fn add_pending_write(&mut self, index: Index, token: Token, bytes: usize) -> bool {
         if self.pending_writes.len() >= MAX_PENDING_ENTRIES || self.pending_bytes + bytes > MAX_PENDING_BYTES {
             return false;
@@ -83,7 +83,7 @@ impl Leader {
         true
     }
 
-    /// The entry at `index` is committed: the request that waits for it, if one does.
+    /// Removes and returns the request that waits for the entry at `index`, if any.
     pub fn take_pending_write(&mut self, index: Index, bytes: usize) -> Option<Token> {
         let (_, token) = self.pending_writes.pop_front_if(|(pending, _)| *pending == index)?;
         self.pending_bytes -= bytes;

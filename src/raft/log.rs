@@ -1,4 +1,4 @@
-//! The replicated log in memory, and how much of it is on disk.
+//! The replicated log in memory. It also tracks which entries are on disk.
 
 use std::collections::VecDeque;
 
@@ -6,33 +6,32 @@ use crate::trust::DiskEntries;
 use crate::types::sum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 
-/// The log: the entries after the snapshot. Each method that changes it also returns the record for the disk, so memory
-/// and disk cannot differ.
+/// The entries after the snapshot. `append` and `truncate` return the record to write, which keeps the disk consistent
+/// with the memory.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    /// The snapshot holds everything through here (§7), and all of it is committed. Zero without a snapshot.
+    /// The last entry that the snapshot covers (§7), or zero. All entries up to it are committed.
     base: EntryId,
     base_checksum: u32,
     entries: VecDeque<Entry>,
-    /// `sums[i]` is the running checksum through `entries[i]`.
+    /// `checksums[i]` is the running checksum up to `entries[i]`.
     checksums: VecDeque<u32>,
-    /// The few entries that name disks or readmit a node.
+    /// A copy of the few entries that register disks or readmit a node.
     disk_entries: DiskEntries,
-    /// The entries up to this index, as they are now, were there when the node started.
+    /// The entries up to this index were loaded at startup, and have not been replaced since.
     recovered: Index,
-    /// All entries up to this index, as they are now, are on disk.
+    /// The entries up to this index are synced to disk.
     durable: Index,
-    /// Batches under way to the disk, oldest first, each with the last index that it makes durable. A truncation lowers
-    /// these indexes too: the acknowledgement of a batch must not vouch for an entry that has replaced the one in it.
+    /// The batches that are being written, oldest first, each with its number and the last index that it makes durable.
+    /// A truncation lowers these indexes, because a batch does not contain the entries that replace its own.
     pending: VecDeque<(u64, Index)>,
-    /// The numbers of the last batch and of the last vital one; 0: there was none since the start. A vital batch holds
-    /// more than entries, and nothing may overtake it.
+    /// The numbers of the last batch, and of the last one with records other than entries. Both are 0 at startup.
     last_batch: u64,
     last_metadata_batch: u64,
 }
 
 impl Log {
-    /// The log as it was read from the disk, all of it synced.
+    /// Builds the log from the state that was read from disk. All its entries are durable.
     pub fn recover(persistent: &mut Persistent) -> Log {
         let mut log = Log { base: persistent.base, base_checksum: persistent.base_sum, ..Log::default() };
         std::mem::take(&mut persistent.entries).into_iter().for_each(|entry| log.push(entry));
@@ -49,27 +48,27 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// The last entry that only the snapshot holds, or zero.
+    /// Returns the last entry that the snapshot covers, or zero.
     pub fn base(&self) -> EntryId {
         self.base
     }
 
-    /// The entries after the base that name disks or readmit a node.
+    /// Returns the entries after the base that register disks or readmit a node.
     pub fn disk_entries(&self) -> &DiskEntries {
         &self.disk_entries
     }
 
-    /// The last entry's id, or zero.
+    /// Returns the id of the last entry, or the base if there is none.
     pub fn last(&self) -> EntryId {
         self.entries.back().map_or(self.base, |entry| entry.id)
     }
 
-    /// The position in `entries` of the entry at `index`; `None` at the base and before it.
+    /// Converts a log index to a position in `entries`. Returns `None` at or before the base.
     fn position(&self, index: Index) -> Option<usize> {
         Some(index.checked_sub(self.base.index + 1)? as usize)
     }
 
-    /// The id of the entry at `index`, or of the base; `None` after the end and before the base.
+    /// Returns the id of the entry or base at `index`, or `None` if `index` is before the base or after the end.
     pub fn id(&self, index: Index) -> Option<EntryId> {
         match index == self.base.index {
             true => Some(self.base),
@@ -77,22 +76,22 @@ impl Log {
         }
     }
 
-    /// The entry at `index`; `None` after the end, at the base and before it.
+    /// Returns the entry at `index`, or `None` if it is compacted or after the end.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.position(index)?)
     }
 
-    /// The running checksum through `index`, which must lie between the base and the end.
+    /// Returns the running checksum up to `index`, which must be between the base and the end.
     pub fn sum(&self, index: Index) -> u32 {
         self.position(index).map_or(self.base_checksum, |position| self.checksums[position])
     }
 
-    /// Is `id` in the log or its base, with this running checksum?
+    /// Returns true if `id` is in the log or is its base, and has this running checksum.
     pub(super) fn contains(&self, id: EntryId, checksum: u32) -> bool {
         self.id(id.index) == Some(id) && self.sum(id.index) == checksum
     }
 
-    /// The entries from `first` to `last`, both included; empty if `first > last`. All must be after the base.
+    /// Returns the entries from `first` to `last` inclusive, or none if `first > last`. They must not be compacted.
     pub fn range(&self, first: Index, last: Index) -> impl DoubleEndedIterator<Item = &Entry> + ExactSizeIterator {
         let base = self.base.index;
         assert!(first > base || first > last, "entry {first} is in the snapshot through {}", self.base);
@@ -100,27 +99,27 @@ impl Log {
         self.entries.range(positions)
     }
 
-    /// The first id with the same term as the entry at `index`, as far back as the log goes (§5.3, fast backing up).
+    /// Returns the first entry with the same term as the one at `index`, but not one before the base (§5.3).
     pub fn first_of_term_at(&self, index: Index) -> EntryId {
         let term = self.id(index).map_or(0, |id| id.term);
         let position = self.entries.partition_point(|entry| entry.id.term < term);
         self.entries.get(position).filter(|entry| entry.id.index <= index).map_or(self.base, |entry| entry.id)
     }
 
-    /// The last index with this term, if there is one.
+    /// Returns the index of the last entry with this term, if any.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
         let end = self.entries.partition_point(|entry| entry.id.term <= term);
         self.id(self.base.index + end as Index).filter(|id| id.term == term).map(|id| id.index)
     }
 
-    /// A snapshot holds everything through `last`: those entries go. The caller gets them, because to free many of them
-    /// takes time.
+    /// Removes the entries up to `last`, which a snapshot now covers. They are returned, so that the caller can free
+    /// them on another thread.
     #[must_use]
     pub fn compact(&mut self, last: EntryId) -> VecDeque<Entry> {
         assert_eq!(self.id(last.index), Some(last), "a snapshot of another log");
         self.base_checksum = self.sum(last.index);
         let count = (last.index - self.base.index) as usize;
-        // The few entries left move to memory of their own: a burst must not keep its memory for ever.
+        // The remaining entries move to a new allocation, so that the memory of a burst is released.
         let remaining = self.entries.split_off(count);
         self.checksums = self.checksums.split_off(count);
         self.base = last;
@@ -128,9 +127,9 @@ impl Log {
         std::mem::replace(&mut self.entries, remaining)
     }
 
-    /// A leader's snapshot replaces everything through `last`, or, without `keeps_tail`, the whole log (Figure 13,
-    /// steps 6 and 7). The entries after `last` are written again, so they do not count as durable before the next
-    /// batch is on disk.
+    /// Replaces the entries up to `last` with a leader's snapshot, or the entire log if `keeps_tail` is false
+    /// (Figure 13, steps 6 and 7). The entries after `last` are written again, and are not durable until the next batch
+    /// is synced.
     #[must_use]
     pub fn install(&mut self, last: EntryId, checksum: u32, keeps_tail: bool) -> VecDeque<Entry> {
         let removed = if keeps_tail {
@@ -155,7 +154,7 @@ impl Log {
         Record::Entry(entry)
     }
 
-    /// Removes all entries from `from` on.
+    /// Removes the entry at index `from`, and all that follow it.
     pub fn truncate(&mut self, from: Index) -> Record {
         let position = self.position(from).filter(|position| *position < self.entries.len());
         let position = position.unwrap_or_else(|| panic!("cut from {from} of {}..{}", self.base, self.last()));
@@ -168,8 +167,8 @@ impl Log {
         Record::Truncate { from }
     }
 
-    /// These records go to the disk as the next batch, which holds everything up to the present end. Returns its
-    /// number.
+    /// Registers `records` as the next batch for the disk, and returns its number. The batch covers all current
+    /// entries.
     pub fn start_batch(&mut self, records: &[Record]) -> u64 {
         self.last_batch += 1;
         if !records.iter().all(|record| matches!(record, Record::Entry(_))) {
@@ -179,7 +178,7 @@ impl Log {
         self.last_batch
     }
 
-    /// All batches up to this one are on disk.
+    /// Marks all batches up to this one as synced.
     pub fn persisted(&mut self, batch: u64) {
         assert!(batch <= self.last_batch, "batch {batch} of {}", self.last_batch);
         while let Some((_, last)) = self.pending.pop_front_if(|(number, _)| *number <= batch) {
@@ -187,17 +186,18 @@ impl Log {
         }
     }
 
-    /// Is a batch under way that nothing may overtake?
+    /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent until it
+    /// is.
     pub fn has_unsynced_metadata(&self) -> bool {
         self.pending.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch)
     }
 
-    /// Everything up to this index was there when the node started.
+    /// Returns the last index up to which the log is unchanged since startup.
     pub fn recovered(&self) -> Index {
         self.recovered
     }
 
-    /// Everything up to this index is on disk.
+    /// Returns the last index that is synced to disk.
     pub fn durable(&self) -> Index {
         self.durable
     }
@@ -207,7 +207,7 @@ impl Log {
 mod tests {
     use super::*;
 
-    /// Only the snapshot knows where the term began: the base is as far back as the log goes.
+    /// The term starts inside the snapshot, so the base is the earliest known entry of it.
     #[test]
     fn first_of_term_stops_at_the_base() {
         let mut log = Log::default();
@@ -218,8 +218,7 @@ mod tests {
         assert_eq!([2, 3].map(|index| log.first_of_term_at(index).index), [2, 3]);
     }
 
-    /// etcd's async_storage_writes_append_aba_race: the end of a write must not vouch for entries that have replaced
-    /// its own.
+    /// The scenario of etcd's test `async_storage_writes_append_aba_race`.
     #[test]
     fn completed_write_does_not_cover_replaced_entries() {
         let mut log = Log::default();
@@ -239,7 +238,6 @@ mod tests {
         assert_eq!(durable, [1, 1, 2]);
     }
 
-    /// `recovered` covers only entries that were there at the start and have not changed since.
     #[test]
     fn replaced_entries_do_not_count_as_recovered() {
         let entries = || (1..=5).map(|index| Entry { id: EntryId::new(index, 1), command: Command::Noop }).collect();
@@ -251,7 +249,7 @@ mod tests {
         assert_eq!([truncated, kept, replaced].map(|log| log.recovered()), [3, 5, 2]);
     }
 
-    /// Batches from before an installation vouch for no entry after it: those entries are written again.
+    /// Batches from before the installation do not count for the entries after it, because those are written again.
     #[test]
     fn installed_snapshot_is_durable_with_its_own_batch() {
         for (last, kept) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {

@@ -1,12 +1,12 @@
-//! Recovery of a committed entry that this node has lost. The Raft paper does not have this: it trusts the disk.
+//! Extension: recovers a committed entry that this node has lost. The Raft paper assumes that disks are reliable.
 //!
-//! A damaged last batch looks like an interrupted write, so the node removes it at its start. If that batch had a
-//! committed entry, the node could now elect a leader that lacks the entry. The file `committed` prevents this. It is
-//! written after the sync, so only a loss of data, or a copy of a running node, puts it ahead of the log.
+//! A damaged last batch looks like an interrupted write, so the node removes it at startup. If that batch had a
+//! committed entry, the node could then help to elect a leader that lacks the entry. The file `committed` prevents
+//! this. It is written after the sync, so it is ahead of the log only after data loss, or in a copy of a running node.
 //!
-//! A node whose log lacks the entry in that file waits. It follows a leader as usual, but it votes as if it still had
-//! the entry, and never becomes a candidate. The wait ends when it has the entry again, or when no node can have it.
-//! For background, see Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+//! A node whose log lacks the entry in that file waits for it. It follows a leader as usual, but votes as if it still
+//! had the entry, and never becomes a candidate. The wait ends when it has the entry again, or when no node can have
+//! it. See Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
 
 use std::collections::BTreeSet;
 
@@ -15,17 +15,17 @@ use crate::event::{Fact, Reason};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
 
-/// No log file is this many terms older than its `committed`. That file has no checksum, and a damaged term in it must
+/// How many terms the file `committed` may be ahead of the log. The file has no checksum, and a corrupt term in it must
 /// not spread to the cluster.
 const MAX_TERM_LAG: Term = 1_000_000;
 
 impl Raft {
-    /// The committed entry that this node waits for, if there is one.
+    /// Returns the committed entry that this node is waiting for, if any.
     pub(crate) fn missing_entry(&self) -> Option<EntryId> {
         if let SavedCommit::Missing(missing) = &self.saved_commit { Some(missing.id) } else { None }
     }
 
-    /// Begins to wait for the entry `id`. `checksum` is the checksum of the log through it.
+    /// Starts waiting for the entry `id`. `checksum` covers the log up to it.
     pub(super) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
         if id.term <= self.current_term() + MAX_TERM_LAG {
             let missing = MissingEntry { id, checksum, peers_without: BTreeSet::new(), is_logged: false };
@@ -43,8 +43,8 @@ impl Raft {
         }
     }
 
-    /// Replaces an election while this node waits. The peers may be waiting too, so it sends them its last entry in a
-    /// PreVote. It stays a follower, which ignores the replies.
+    /// Sends this node's last entry to the peers, which may be waiting too. It uses a PreVote for this, but stays a
+    /// follower and ignores the replies.
     pub(super) fn announce_last_entry(&mut self) {
         self.state = State::Follower { leader: None };
         for peer in self.peers() {
@@ -52,14 +52,15 @@ impl Raft {
         }
     }
 
-    /// A vote request of any term shows whether its sender can have the missing entry.
+    /// Learns from a vote request of any term whether its sender can have the missing entry.
     pub(super) fn record_last_entry(&mut self, from: NodeId, message: &Body) {
         let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, message.kind())
         else {
             return;
         };
-        // This node's own log may be newer than the missing entry, if it ends with entries that a later leader has
-        // replaced. A majority has an entry of that leader (§5.4.2), so a log with the missing entry is newer still.
+        // This node's log can be more up-to-date than the missing entry, if it ends with entries that a later leader
+        // has overwritten. A majority then has an entry of that leader (§5.4.2), so any log with the missing entry is
+        // more up-to-date than this one.
         if last < missing.id || last <= self.log.last() {
             missing.peers_without.insert(from);
         } else {
@@ -67,7 +68,7 @@ impl Raft {
         }
     }
 
-    /// Ends the wait if the entry is back or lost. Otherwise logs the wait, once.
+    /// Ends the wait if the entry is recovered or definitely lost. Otherwise logs once that this node is waiting.
     pub(super) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
         let (id, checksum, peers_without) = (missing.id, missing.checksum, missing.peers_without.len());
@@ -76,13 +77,13 @@ impl Raft {
         if self.log.contains(id, checksum) {
             self.stop_waiting(id, format!("recovered committed entry {id}"));
         } else if snapshot.index > id.index && snapshot.term >= id.term {
-            // A snapshot does not show its entries, so the line does not claim that this one is among them.
+            // The entries in a snapshot are unknown, so the line does not claim that this one is among them.
             self.stop_waiting(
                 snapshot,
                 format!("stopped waiting for entry {id}: the snapshot through {snapshot} covers its index"),
             );
         } else if committed.index >= id.index || committed.term > id.term {
-            // Terms never fall along a log, so a committed entry of a later term also excludes it.
+            // Terms never decrease along a log, so a committed entry of a later term also rules out the missing one.
             self.give_up(id, &format!("the cluster has committed {committed} without it"));
         } else if peers_without == self.peers().len() {
             self.give_up(id, "no node has it");
@@ -113,8 +114,8 @@ impl Raft {
         ));
     }
 
-    /// An older log file also has an older term. The node returns to the term of the entry, so that it acknowledges
-    /// nothing to a leader from before it.
+    /// Advances to the term of the missing entry. An outdated log file also has an outdated term, and this node must
+    /// not acknowledge entries from an earlier leader.
     fn restore_term(&mut self, id: EntryId) {
         let from = self.current_term();
         if from < id.term {

@@ -1,4 +1,4 @@
-//! What a leader knows of one follower, and what it sends to it next (§5.3, §7).
+//! A leader's view of one follower: nextIndex, matchIndex, and what to send next (§5.3, §7).
 //!
 //! ```text
 //!    a new leader
@@ -14,7 +14,7 @@
 //!    ┌──────────┐                             │
 //!    │ Snapshot │ ────────────────────────────┘
 //!    └──────────┘
-//!    rejected, and the log no longer holds what the follower lacks
+//!    rejected, and the entries that the follower lacks are compacted
 //! ```
 //!
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
@@ -26,59 +26,58 @@ use crate::policy::{Flow, Window};
 use crate::types::message::Body;
 use crate::types::{EntryId, Index, SnapshotMeta};
 
-/// Why a leader may have to send an AppendEntries without entries.
+/// The reasons to send an AppendEntries even without new entries, and the round that it carries.
 #[derive(Clone, Copy, Debug)]
 pub struct SendOptions {
     pub heartbeat: bool,
-    /// A new commit index must not wait for the next entry.
+    /// True if a new commit index must not wait for the next entry.
     pub sends_commit: bool,
-    /// A new round begins.
     pub starts_round: bool,
     pub round: u64,
 }
 
-/// How the leader sends to the follower.
+/// How the leader replicates to the follower. These are the modes of etcd's raft.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Mode {
-    /// The leader does not know where the logs part. It sends one message at a time until one matches. `asked`: one is
-    /// under way; the next waits for its answer or for the next heartbeat.
+    /// The leader is searching for the last matching entry, one request at a time. While one is `in_flight`, the next
+    /// waits for the reply or for the next heartbeat.
     Probe { in_flight: bool },
-    /// The logs are equal through all that was sent: the next message does not wait for the answer to the last.
+    /// The logs match, so the leader sends requests without waiting for replies.
     Pipeline,
-    /// The follower needs the snapshot, one piece at a time; `asked` as in a probe. The leader chooses which snapshot
-    /// when it sends a piece.
+    /// The leader sends its current snapshot, one chunk at a time.
     Snapshot { in_flight: bool },
 }
 
-/// The snapshot that the follower gets.
+/// A snapshot transfer to the follower.
 #[derive(Clone, Debug)]
 struct Transfer {
     meta: SnapshotMeta,
-    /// How many bytes the follower has taken.
+    /// How many bytes the follower has acknowledged.
     offset: u64,
-    /// Heartbeats since it took the last piece.
+    /// The heartbeats since the follower last acknowledged a chunk.
     stalled_heartbeats: u32,
 }
 
 #[derive(Clone, Debug)]
 pub struct Progress {
-    /// The follower's log equals the leader's through here, on the follower's disk. Always less than `next_index`.
+    /// Figure 2's matchIndex: the last entry known to be on the follower's disk. Always less than `next_index`.
     pub match_index: Index,
-    /// The highest index that the follower has acknowledged, and the leader's latest round when that answer came. A
-    /// rejection that may be old resets `match_index`, but not these.
+    /// The highest index that the follower has acknowledged, and the leader's round at that time. Unlike `match_index`,
+    /// they survive an unconfirmed rejection (`damaged_follower.rs`).
     pub acknowledged: Index,
     pub acknowledged_round: u64,
+    /// Figure 2's nextIndex: the next entry to send.
     pub next_index: Index,
-    /// When the follower last answered in this term.
+    /// When the follower last replied in this term.
     pub last_contact: Duration,
-    /// The latest round that the follower has answered.
+    /// The latest round that the follower has replied to.
     pub round: u64,
-    /// The highest commit index that the follower was sent.
+    /// The highest commit index sent to the follower.
     pub(super) commit_sent: Index,
     pub(super) mode: Mode,
-    /// The snapshot of which the follower has taken a part: after a lost connection the rest follows.
+    /// Kept when the connection is lost, so that the transfer can resume.
     transfer: Option<Transfer>,
-    /// Since the last heartbeat the follower has said that a message is still arriving there.
+    /// True if the follower has reported a partly received message since the last heartbeat.
     is_receiving: bool,
     pub flow: Flow,
 }
@@ -100,7 +99,7 @@ impl Progress {
         }
     }
 
-    /// Forgets what is under way and looks for the match again from `next_index`.
+    /// Forgets the requests in flight, and starts probing at `next_index`.
     pub fn probe(&mut self, next_index: Index) {
         assert!(next_index > self.match_index, "next {next_index}, match {}", self.match_index);
         self.next_index = next_index;
@@ -118,13 +117,12 @@ impl Progress {
         }
     }
 
-    /// The log no longer holds what the follower needs, so the follower gets the snapshot.
     pub fn start_snapshot(&mut self) {
         self.probe(self.next_index);
         self.mode = Mode::Snapshot { in_flight: false };
     }
 
-    /// What was under way on the old connection is lost.
+    /// Starts probing again, because the messages in flight on the old connection are lost.
     pub fn on_reconnect(&mut self, log: &Log) {
         if self.flow.forget() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
             self.flow.shrink_batch_limit();
@@ -133,18 +131,17 @@ impl Progress {
         self.probe(last.max(log.base().index) + 1);
     }
 
-    /// The follower has lost what it had acknowledged.
+    /// Forgets the follower's acknowledgements, after it has lost data.
     pub fn reset_match(&mut self) {
         (self.match_index, self.acknowledged) = (0, 0);
     }
 
-    /// The follower has answered a message of this round.
     pub fn record_reply(&mut self, now: Duration, round: u64) {
         self.last_contact = now;
         self.round = self.round.max(round);
     }
 
-    /// The follower is receiving a message, and cannot answer before it is whole.
+    /// Records that the follower is alive, and still receiving a message (`slow_link.rs`).
     pub fn on_receiving(&mut self, now: Duration) {
         self.last_contact = now;
         self.is_receiving = true;
@@ -171,7 +168,7 @@ impl Progress {
         matches!(self.mode, Mode::Snapshot { .. })
     }
 
-    /// The log now begins after `base`.
+    /// Moves `next_index` past the entries up to `base`, which were compacted.
     pub fn on_compaction(&mut self, base: Index) {
         if self.is_in_snapshot_mode() {
             self.next_index = base + 1;
@@ -180,8 +177,8 @@ impl Progress {
         }
     }
 
-    /// Where the next piece of the snapshot begins, if one is due. The leader repeats the last piece until the follower
-    /// has installed it all, or asks for another.
+    /// Returns the offset of the next snapshot chunk, if one is due. The last chunk is repeated until the follower has
+    /// installed the snapshot, or asks for another offset.
     pub fn next_chunk(&mut self, meta: SnapshotMeta) -> Option<u64> {
         let Mode::Snapshot { in_flight: asked } = &mut self.mode else { return None };
         let current = self.transfer.take_if(|transfer| transfer.meta == meta);
@@ -193,12 +190,12 @@ impl Progress {
         (!std::mem::replace(asked, true)).then_some(transfer.offset)
     }
 
-    /// The follower has taken the first `through` bytes of a snapshot. Only if `through` has grown is the next piece
-    /// due at once: a duplicated answer must not duplicate the pieces. True: the follower got the whole snapshot and
-    /// begins again, so what it got may be wrong (or it has restarted).
+    /// Records how many bytes of the snapshot the follower has stored. The next chunk is due only if that number has
+    /// grown, so a duplicate reply does not duplicate chunks. Returns true if the follower starts over after the last
+    /// chunk: either the snapshot is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
         let bytes = self.flow.chunk_bytes(window) as u64;
-        // After a new connection such an answer may come while the leader probes.
+        // After a reconnect, this reply can arrive while the leader is probing.
         let (Mode::Probe { in_flight: asked } | Mode::Snapshot { in_flight: asked }, Some(transfer)) =
             (&mut self.mode, &mut self.transfer)
         else {
@@ -216,7 +213,7 @@ impl Progress {
         was_fully_sent
     }
 
-    /// Does this rejection of `prev` answer what is under way, or is it old?
+    /// Returns true if a rejection of `prev` answers a request that is still in flight.
     pub fn rejection_is_current(&self, prev: Index) -> bool {
         match self.mode {
             Mode::Probe { .. } => prev + 1 == self.next_index,
@@ -225,9 +222,9 @@ impl Progress {
         }
     }
 
-    /// A heartbeat is due. What is unanswered counts as lost and is sent again, unless the follower is still receiving.
-    /// But the follower may only be slow, and one more piece per heartbeat would be more than it can take. So a piece
-    /// of a snapshot is sent again only at the 1st, 2nd, 4th, 8th … heartbeat, and is shorter each time.
+    /// Treats an unanswered probe or chunk as lost, unless the follower is still receiving. An extra chunk per
+    /// heartbeat could overload a slow follower, so a chunk is resent only at the 1st, 2nd, 4th, 8th … heartbeat, and
+    /// is smaller each time.
     pub fn on_heartbeat(&mut self) {
         let is_receiving = std::mem::take(&mut self.is_receiving);
         match (&mut self.mode, &mut self.transfer) {
@@ -243,8 +240,8 @@ impl Progress {
         }
     }
 
-    /// The next AppendEntries for the follower, if one is due: the entries that fit the window, a new commit index, or
-    /// what is urgent.
+    /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
+    /// window, for a new commit index, or because of `options`.
     pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Window) -> Option<Body> {
         let SendOptions { heartbeat, sends_commit, starts_round: asks, round } = options;
         let must_send = heartbeat || asks;
@@ -259,16 +256,15 @@ impl Progress {
         let (is_probe, can_send) = match self.mode {
             Mode::Probe { in_flight: asked } => (true, !asked),
             Mode::Pipeline => (false, self.flow.has_room(window)),
-            // Only a sign of life.
+            // During a snapshot transfer, send only empty heartbeats.
             Mode::Snapshot { .. } => return must_send.then(|| message(EntryId::ZERO, 0, Vec::new(), 0)),
         };
         let (entries, bytes) = match can_send {
             true => self.flow.next_batch(log.range(self.next_index, log.last().index), is_probe, window),
             false => (Vec::new(), 0),
         };
-        // A new commit index also waits for room in the window. Otherwise a follower that takes nothing would get one
-        // more message per commit, without limit. The leader sends a commit index no higher than the entries it has
-        // sent.
+        // A new commit index also needs space in the window. Otherwise an unresponsive follower would be sent one
+        // message per commit, without limit. It is due only as far as the entries have been sent.
         let has_new_commit = sends_commit && commit.min(self.next_index - 1) > self.commit_sent;
         let has_update = can_send && (is_probe || has_new_commit || !entries.is_empty());
         if !has_update && !must_send {
@@ -298,7 +294,7 @@ mod tests {
     use super::*;
     use crate::types::{Command, Entry, Persistent, Record};
 
-    /// The link breaks under each message of more than 20 KiB. The 50 KiB that the follower lacks arrive all the same.
+    /// The connection fails on any message above 20 KiB. The follower still receives the 50 KiB that it lacks.
     #[test]
     fn batches_shrink_to_fit_an_unreliable_link() {
         let mut persistent = Persistent::default();
@@ -334,16 +330,14 @@ mod tests {
         assert_eq!(progress.match_index, 500);
     }
 
-    /// A follower that takes 16 KB between two heartbeats gets a snapshot of 1 MB: the pieces that are sent again do
-    /// not overload it.
+    /// The follower reads only 16 KB per heartbeat, and the snapshot has 1 MB. Resent chunks must not overload it.
     #[test]
     fn slow_follower_receives_the_complete_snapshot() {
         let last = EntryId::new(9, 1);
         let meta = SnapshotMeta { last, sum: 0, bytes: 1_000_000, crc: 7 };
         let (mut progress, window) = (Progress::new(10, Duration::ZERO), Window::default());
         progress.start_snapshot();
-        // Pieces under way, oldest first: where each begins and ends, and how many of its bytes the follower still has
-        // to take.
+        // The chunks in flight, oldest first, as (start, end, bytes not read yet).
         let (mut chunks, mut through) = (VecDeque::<(u64, u64, u64)>::new(), 0);
         for beat in 1.. {
             assert!(beat < 200, "{through} bytes after {beat} heartbeats, {} pieces under way", chunks.len());

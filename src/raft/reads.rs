@@ -1,16 +1,17 @@
-//! Linearizable reads: each sees everything that was committed before it was asked (ReadIndex, thesis §6.4; §8).
+//! Linearizable reads: a read sees every write that was committed before it (ReadIndex; §8, thesis §6.4).
 //!
-//! A leader may have been replaced without knowing it. So before it serves a read it asks the others whether it still
-//! leads. It sends an AppendEntries to all at once, with a round number; only answers to this or a later message carry
-//! that number or a higher one. Once a majority has answered, no other leader had been elected when the read came. So
-//! this leader's commit index covers all that was committed by then. One round serves all waiting reads. A follower
-//! redirects: it would have to ask the leader in any case, and a client that goes to the leader saves a hop.
+//! A leader may have been deposed without knowing it. Before it serves a read, it therefore starts a *round*: it sends
+//! an AppendEntries with a new round number to all followers, and their replies repeat that number. Once a majority has
+//! replied, no other leader can have been elected before the read arrived, so this leader's commit index is current.
+//! One round serves all pending reads.
+//!
+//! A follower redirects reads. It would have to ask the leader anyway, and the redirect saves a hop on later reads.
 
 use super::ready::Refusal;
 use super::state::{Raft, State};
 use crate::types::Token;
 
-/// Reads that may wait for an answer of the majority before a leader says "busy".
+/// Beyond this many pending reads, the leader replies `busy`.
 const MAX_PENDING_READS: usize = 16 * 1024;
 
 impl Raft {
@@ -26,8 +27,7 @@ impl Raft {
         leader.pending_reads.push_back((round, token));
     }
 
-    /// Releases the reads whose round a majority has answered. A read sees all that is committed, so this waits until
-    /// it is applied.
+    /// Releases the reads whose round a majority has replied to, once all committed entries are applied.
     pub(super) fn confirm_reads(&mut self) {
         if self.last_applied < self.commit_index() {
             return;

@@ -1,4 +1,4 @@
-//! What goes into the algorithm and what comes out of it, as data.
+//! The inputs and outputs of the algorithm.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,43 +8,40 @@ use crate::event::{Event, PeerState, Reason};
 use crate::types::message::{Message, SendChunk, StoreChunk};
 use crate::types::{Command, Entry, EntryId, Hello, Identity, Index, NodeId, Record, SnapshotMeta, Term, Token};
 
-/// Something that happened outside. [`Raft::step`](super::Raft::step) takes a batch of these. It looks at timers last,
-/// whatever their place in the batch.
+/// An event for [`Raft::step`](super::Raft::step). Timers are handled last, wherever they are in the batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A message from the process that said this hello on its connection.
+    /// A message from a peer. `from` is the hello that the peer sent on this connection.
     Message { from: Hello, message: Message },
-    /// Bytes of a message of `from`, which leads `term`, are arriving; it is not whole yet. A slow leader is not a dead
-    /// one. The reader of the connection limits the time of one message.
+    /// A message from the leader of `term` is partly received, so that leader is alive. The connection's reader limits
+    /// how long one message may take.
     Arriving { from: Hello, term: Term },
-    /// A client wants this in the log.
+    /// A client wants to append `command`. The token identifies the request.
     Propose { token: Token, command: Command },
-    /// A client wants to read what is committed by now: linearizable (thesis §6.4).
+    /// A client wants a linearizable read (thesis §6.4).
     Read { token: Token },
-    /// A client wants the node trusted again, with the disk that it has now.
+    /// A client wants `node` to be trusted again, with its current disk.
     Readmit { token: Token, node: NodeId },
-    /// Everything up to this batch of records is on disk.
+    /// All batches of records up to this one are synced.
     Persisted { batch: u64 },
-    /// This node has opened a connection, and the peer has answered with this hello, which names the peer's disk. (A
-    /// new leader names all disks that it knows, and as a follower it may never have had a message of another
-    /// follower.)
+    /// A peer has replied to this node's connection with its hello, which names its disk. Followers exchange no other
+    /// messages, so this is how a future leader learns all disks.
     Hello { hello: Hello },
-    /// A connection that the peer had opened has ended.
+    /// An inbound connection from the peer was closed.
     HungUp { peer: NodeId },
-    /// The connection to the peer was made, has ended, or cannot be made. The last is reported once for each absence of
-    /// the peer. `why`: to which address, or the reason.
+    /// The outbound connection to the peer was established, was lost, or cannot be established. The last case is
+    /// reported once per outage. `why` is the address or the error.
     Peer { peer: NodeId, state: PeerState, why: Reason },
-    /// A snapshot of what this node has committed is on its disk, in place of the log through `last`.
+    /// This node's own snapshot is on disk, and replaces the log up to `meta.last`.
     SnapshotMade { meta: SnapshotMeta },
     /// The first `through` bytes of a leader's snapshot are stored (see [`Effect::StoreChunk`]).
     ChunkStored { meta: SnapshotMeta, through: u64 },
-    /// A leader's snapshot is stored whole, synced, and verified; `identity` is what it says of cluster and disks. It
-    /// can be installed if it `goes_on` from what this node has applied. (It always does, unless nodes were started
-    /// from old copies of their data.)
+    /// A leader's snapshot is complete, synced and verified. `identity` is the cluster id and the disks in it.
+    /// `goes_on` is true if it extends this node's applied state, which fails only after a restore from old copies.
     SnapshotStored { meta: SnapshotMeta, identity: Identity, goes_on: bool },
-    /// A leader's snapshot is thrown away: it is damaged, a piece does not follow the last one, or there is no room.
+    /// A leader's snapshot was discarded: it is corrupt, a chunk is out of order, or the disk is full.
     SnapshotBroken { meta: SnapshotMeta, why: String },
-    /// The last step left committed entries to apply.
+    /// Requests a step without any new event, for example to apply the remaining committed entries.
     GoOn,
     /// The heartbeat timer ticked.
     HeartbeatDue,
@@ -70,25 +67,25 @@ impl AppendEntries {
     }
 }
 
-/// The algorithm's own answer to a client's request; the store gives the other answers.
+/// The reason why the algorithm did not complete a client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// Another node leads.
+    /// Another node is the leader.
     Redirect { leader: NodeId },
-    /// No leader is known; an election may be on its way.
+    /// No leader is known. An election may be in progress.
     NoLeader,
-    /// Too much already waits to be committed. The command was not taken.
+    /// Too many requests are pending. This one was not accepted.
     Busy,
-    /// This node lost leadership while the entry waited: it may still be committed, or never.
+    /// This node lost leadership before the entry was committed. It may or may not be committed later.
     Unknown { id: EntryId },
-    /// The node is already trusted, or has not connected: there is nothing to do.
+    /// A readmission is unnecessary: the node is already trusted, or has not connected.
     NotRefused { node: NodeId },
-    /// The node cannot be readmitted, and why.
+    /// The node cannot be readmitted.
     CannotReadmit { why: String },
 }
 
 impl Refusal {
-    /// Could a node that knows this leader give this refusal?
+    /// Returns true if this refusal is consistent with the given leader.
     pub fn agrees_with(&self, leader: Option<NodeId>) -> bool {
         match self {
             Refusal::Redirect { leader: target } => leader == Some(*target),
@@ -98,22 +95,21 @@ impl Refusal {
     }
 }
 
-/// An entry to apply to the state machine, and the request that waits for its result if it came through this node.
+/// An entry to apply to the state machine, and its request if the client is connected to this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     pub entry: Entry,
     pub token: Option<Token>,
 }
 
-/// Draw a duration uniformly from `min..=max`, and wake the node with [`Input::ElectionTimeout`] after it. This
-/// replaces the last deadline.
+/// Resets the election timer: deliver [`Input::ElectionTimeout`] after a uniformly random time in `min..=max`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionTimer {
     pub min: Duration,
     pub max: Duration,
 }
 
-/// What the heartbeat timer must do.
+/// A command for the heartbeat timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartbeatTimer {
     /// Tick every interval, counted from now.
@@ -121,61 +117,59 @@ pub enum HeartbeatTimer {
     Stop,
 }
 
-/// Records to be written in one write and synced.
+/// Records to write and sync together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Batches are numbered from 1 after each start of the node.
+    /// Starts at 1 whenever the node starts.
     pub number: u64,
-    /// Never empty. If the first is a [`Record::Base`], the records begin a new file.
+    /// Never empty. If the first is a [`Record::Base`], the records start a new file.
     pub records: Vec<Record>,
-    /// The snapshot that is written with them and replaces all that was on disk.
+    /// A leader's snapshot to install together with the records. They replace everything on disk.
     pub installs: Option<SnapshotMeta>,
 }
 
-/// One thing that the outside must do once the batch of a step is on disk.
+/// An action for the caller, after the batch of a step is synced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The content of the snapshot that the batch installed replaces the state machine.
+    /// Replace the state machine with the snapshot that the batch has installed.
     Install(SnapshotMeta),
-    /// Entries that left the log for a snapshot, perhaps very many. Free them where no thread waits for it.
+    /// Free these compacted entries. There may be very many, so do it on a background thread.
     Free(VecDeque<Entry>),
     Send(NodeId, Message),
-    /// Read this piece from the snapshot's file and send it.
+    /// Read this chunk from the snapshot file, and send it.
     SendChunk(SendChunk),
     StoreChunk(StoreChunk),
-    /// A follower got this whole snapshot and did not take it. Verify the file; if it is damaged, write the state
-    /// machine to a new one.
+    /// Verify the snapshot file, because a follower received all of it and did not install it. If it is corrupt, write
+    /// a new one from the state machine.
     CheckSnapshot(SnapshotMeta),
     Log(Event),
     Refuse(Token, Refusal),
     /// Apply the entry to the state machine, and answer its request.
     Apply(Committed),
-    /// Answer the read: all that it must see is applied.
+    /// Answer the read. All entries that it must see are applied.
     Serve(Token),
     Election(ElectionTimer),
     Heartbeat(HeartbeatTimer),
-    /// Step again with this input, alone or with others. This comes after all other effects. Take [`Input::Persisted`]
-    /// at once, but [`Input::GoOn`] only after the inputs that wait already, so that messages and timers have their
-    /// turn.
+    /// Step again with this input, alone or with others. This is the last effect. Deliver [`Input::Persisted`] at once,
+    /// but queue [`Input::GoOn`] behind the pending inputs, so that it does not starve messages and timers.
     Step(Input),
 }
 
-/// What a step asks the node to do. Only this order is possible:
+/// The output of a step. The caller must process it in this order:
 ///
-/// 1. [`Ready::begin`] gives the messages that may overtake the disk: a leader's AppendEntries
-///    (thesis §10.2.1). Send them.
-/// 2. [`Unsynced::batch`] is what to write. Write it and sync it. If that fails the node ends: nothing
-///    that follows may happen.
-/// 3. [`Unsynced::synced`] gives all the rest, in its order. A crash between any two of these is harmless.
+/// 1. Send the messages from [`Ready::begin`]. These are a leader's AppendEntries, which need not wait for its own disk
+///    (thesis §10.2.1).
+/// 2. Write and sync [`Unsynced::batch`]. If that fails, the node must exit.
+/// 3. Execute the effects from [`Unsynced::synced`] in order. A crash between any two is harmless.
 ///
-/// The types enforce this order of calls: a vote is out of reach until `synced` is called. They cannot prove that the
-/// caller has really synced; `node/raft_loop/mod.rs` is the only place where a real node calls it.
+/// The types enforce this order: a vote is inaccessible until `synced` is called. They cannot prove that the caller has
+/// really synced. A real node calls `synced` only in `node/raft_loop/mod.rs`.
 ///
 /// ```compile_fail,E0616
 /// # use raft_lab::raft::ready::Ready;
 /// fn too_early(ready: Ready) {
-///     let (_overtaking, unsynced) = ready.begin();
-///     for (to, reply) in unsynced.rest.messages {}
+///     let (_early, unsynced) = ready.begin();
+///     for (to, reply) in unsynced.output.messages {}
 /// }
 /// ```
 #[must_use]
@@ -194,30 +188,29 @@ pub struct Unsynced {
 }
 
 impl Ready {
-    /// What may be sent at once, and what may not.
+    /// Returns the messages that may be sent before the sync, and the rest of the output.
     pub fn begin(self) -> (Vec<(NodeId, Message)>, Unsynced) {
         (self.early_messages, self.unsynced)
     }
 
-    /// What the step logs.
+    /// Returns the log lines of the step.
     pub(crate) fn events(&mut self) -> &mut Vec<Event> {
         &mut self.unsynced.output.events
     }
 }
 
 impl Unsynced {
-    /// What to write and sync first, if anything.
+    /// Returns the records to write and sync, if any.
     pub fn batch(&self) -> Option<&Batch> {
         self.batch.as_ref()
     }
 
-    /// The batch is on disk, or there is none: this may follow, in this order.
+    /// Returns the remaining effects, in order. Call it only after the batch, if any, is synced.
     pub fn synced(self) -> impl Iterator<Item = Effect> {
         let Unsynced { batch, output: rest } = self;
         let installs = batch.as_ref().and_then(|batch| batch.installs);
         let persisted = batch.map(|batch| Input::Persisted { batch: batch.number });
-        // Events come before answers: an answer may log a CLIENT line, which must follow the events that led to the
-        // answer.
+        // Events precede responses, because a response may log a CLIENT line that must follow them.
         (installs.into_iter().map(Effect::Install))
             .chain(Some(rest.compacted).filter(|compacted| !compacted.is_empty()).map(Effect::Free))
             .chain(rest.messages.into_iter().map(|(to, message)| Effect::Send(to, message)))
@@ -235,10 +228,10 @@ impl Unsynced {
     }
 }
 
-/// What a step gathers while it works.
+/// Collects the output during a step.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepOutput {
-    /// These may leave before the records are on disk, if all of the records are entries.
+    /// Messages that may be sent before the sync, provided that all records are entries.
     pub(super) early_messages: Vec<(NodeId, Message)>,
     pub(super) records: Vec<Record>,
     /// The leader's snapshot that this step installs.
@@ -249,7 +242,6 @@ pub(super) struct StepOutput {
     pub(super) store_chunk: Option<StoreChunk>,
     pub(super) check_snapshot: Option<SnapshotMeta>,
     pub(super) committed: Vec<Committed>,
-    /// More entries are committed than this step hands out.
     pub(super) has_more_to_apply: bool,
     pub(super) reads: Vec<Token>,
     pub(super) refusals: Vec<(Token, Refusal)>,
@@ -259,7 +251,7 @@ pub(super) struct StepOutput {
 }
 
 impl StepOutput {
-    /// Closes the step, and numbers its batch if there are records.
+    /// Assigns a batch number to the records, if there are any.
     pub(super) fn into_ready(mut self, log: &mut Log) -> Ready {
         let records = std::mem::take(&mut self.records);
         let batch = (!records.is_empty()).then(|| {
@@ -273,11 +265,11 @@ impl StepOutput {
     }
 }
 
-/// For the simulation's judge, which looks at a finished step, and for the bug that it plants in the driver.
+/// For the simulation, which inspects the output of a step, and injects bugs into it.
 #[cfg(test)]
 #[cfg(feature = "client")]
 impl Ready {
-    /// Does it change what is on disk?
+    /// Returns true if the step writes to disk.
     pub(crate) fn writes(&self) -> bool {
         self.unsynced.batch.is_some()
     }
@@ -294,7 +286,7 @@ impl Ready {
 #[cfg(test)]
 #[cfg(feature = "client")]
 impl Unsynced {
-    /// The messages, before the disk has what they promise: a bug that the simulation plants.
+    /// An injected bug: releases the messages before the state that they depend on is on disk.
     pub(crate) fn take_messages_before_sync(&mut self) -> Vec<(NodeId, Message)> {
         std::mem::take(&mut self.output.messages)
     }

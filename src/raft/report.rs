@@ -1,4 +1,4 @@
-//! What the algorithm logs.
+//! The algorithm's log lines. Nothing in this file affects a decision.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ impl Raft {
         self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
     }
 
-    /// The time since `then` in whole milliseconds, so that it is the difference of two timestamps in the log output.
+    /// Returns the time since `then` in whole milliseconds, so that it matches the timestamps of the log lines.
     pub(super) fn since(&self, then: Duration) -> Duration {
         Duration::from_millis(self.now.as_millis().saturating_sub(then.as_millis()) as u64)
     }
@@ -23,7 +23,7 @@ impl Raft {
         self.report(Fact::Error { text });
     }
 
-    /// Logs an error that may repeat: the first time, then at growing intervals with a count.
+    /// Logs an error the first time, and then at growing intervals with a count.
     pub(super) fn report_repeated_error(&mut self, text: &str) {
         if let Some(text) = self.output.repeated_errors.report(self.now, text, text) {
             self.report_error(text);
@@ -95,8 +95,8 @@ impl Raft {
         }
     }
 
-    /// Logs that the entries up to `last` are committed, unless it has done so. Committed entries that were in the
-    /// log when the node started share one line, because the node has logged them before.
+    /// Logs the missing COMMIT lines up to `last`. Entries that were loaded at startup share one line, because an
+    /// earlier run has logged them.
     pub(super) fn report_committed(&mut self, last: Index) {
         let first = self.output.logged_commit + 1;
         let last_recovered = self.log.recovered().min(self.commit_index());
@@ -115,8 +115,8 @@ impl Raft {
         }
     }
 
-    /// Merges the APPEND lines of consecutive entries in a finished step into one line, and so the COMMIT lines. A node
-    /// does this only while its standard output cannot keep up.
+    /// Merges consecutive APPEND lines of a finished step into one, and likewise COMMIT lines. A node does this only
+    /// while its standard output cannot keep up.
     pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
         ready.events().dedup_by(|next, event| {
             let is_same_role = (event.term, event.role) == (next.term, next.role);
@@ -127,7 +127,7 @@ impl Raft {
                 }
                 _ => return false,
             };
-            // A range needs the log's checksum, and the same step may have removed the entry again.
+            // A range needs the log's checksum, so it cannot include an entry that the same step has truncated.
             let last = next.last;
             let can_merge =
                 is_same_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
@@ -138,7 +138,7 @@ impl Raft {
         });
     }
 
-    /// What a line shows of these entries, which must be in the log.
+    /// Summarizes the entries from `first` to `last` for a log line. They must be in the log.
     pub(super) fn span(&self, first: Index, last: Index) -> Span {
         let mut entries = self.log.range(first, last);
         let Some(first) = entries.next() else { panic!("a span of no entries") };

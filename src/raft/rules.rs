@@ -1,8 +1,8 @@
-//! The decisions of Raft, each a small function of plain values with its section of the paper: Figure 2 as code.
+//! The conditions of Figure 2 of the Raft paper, and of its extensions, as small pure functions.
 //!
-//! The other files of this directory find the arguments, ask here, and carry out the answer. [`Paper`] follows every
-//! rule as it stands. The faulty nodes of `tools/play/bugs.rs` replace a rule with a wrong one; so do those of
-//! `simulation/bugs.rs`, which the simulation must catch.
+//! `election.rs` and `replication.rs` quote each rule of the figure, and call the condition for it here. The conditions
+//! are trait methods, so that a test can replace one with a wrong version: see `tools/play/bugs.rs`, and
+//! `tests/simulation/bugs.rs` for the bugs that the simulation must catch. A real node uses [`Paper`].
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::trust::TrustRules;
 use crate::types::message::{Body, Conflict, Kind, Message};
 use crate::types::{EntryId, Index, NodeId, Term, majority};
 
-/// The rules of the paper, none replaced.
+/// The correct rules: all default methods of [`Rules`].
 #[derive(Clone, Copy, Debug)]
 pub struct Paper;
 
@@ -18,25 +18,25 @@ impl Rules for Paper {}
 
 impl TrustRules for Paper {}
 
-/// The highest value that a majority has reached. `values` holds one for each node (§5.3, thesis §6.2, §6.4).
+/// Returns the highest value that a majority has reached, given one value per node (§5.3, thesis §6.2, §6.4).
 pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
     let majority = majority(values.len());
     values.sort_unstable_by(|a, b| b.cmp(a));
     values[majority - 1]
 }
 
-/// All decisions. See [`Paper`].
+/// The conditions that the algorithm checks.
 pub trait Rules: TrustRules {
     // Terms (§5.1).
 
-    /// A message of an older term says nothing about the current one.
+    /// Step 1 of both RPCs: "term < currentTerm".
     fn is_stale(&self, message: &Message, current_term: Term) -> bool {
         message.term < current_term
     }
 
-    /// The answer to a stale request; a stale answer gets none. The answer carries the current term, which deposes the
-    /// sender. It does not repeat the numbers of the request (its round, its `prev`, the offset of a snapshot): the
-    /// sender may lead the current term by now, and would read them as numbers of that term.
+    /// Returns the reply to a stale request, or `None` for a stale reply. The reply carries the current term, which
+    /// makes the sender step down. It repeats no round, index or offset from the request: the sender may be the leader
+    /// of the current term by now, and would misread them.
     fn answer_to_stale(&self, request: &Body) -> Option<Body> {
         match request {
             Body::PreVote { .. } => Some(Body::PreVoteReply { granted: false }),
@@ -47,96 +47,94 @@ pub trait Rules: TrustRules {
 
     // Elections (§5.2).
 
-    /// One vote in a term, first come first served. A candidate that asks again gets the same answer.
+    /// "votedFor is null or candidateId": one vote per term, first come, first served.
     fn may_vote(&self, voted_for: Option<NodeId>, candidate: NodeId) -> bool {
         voted_for.is_none_or(|voted_for| voted_for == candidate)
     }
 
-    /// A candidate gets a vote only if its log is at least as up-to-date as the voter's: the later last term wins, then
-    /// the longer log (§5.4.1). This is the order of [`EntryId`].
+    /// "Candidate's log is at least as up-to-date as receiver's log" (§5.4.1). The arguments are the last entries of
+    /// both logs. [`EntryId`] compares by term first, and then by index.
     fn up_to_date(&self, candidate: EntryId, mine: EntryId) -> bool {
         candidate >= mine
     }
 
-    /// A majority of votes wins.
+    /// "Votes received from majority of servers".
     fn wins(&self, votes: usize, size: usize) -> bool {
         votes >= majority(size)
     }
 
-    /// A node that heard its leader within two heartbeats grants no pre-vote (thesis §9.6). A real RequestVote is not
-    /// refused for this: a majority that has lost its leader must be able to elect another.
+    /// Extension (`pre_vote.rs`): a node denies pre-votes for two heartbeat intervals after it has heard from its
+    /// leader. This does not apply to RequestVote: a majority that has lost its leader must be able to elect another.
     fn heard_lately(&self, elapsed: Duration, heartbeat_interval: Duration) -> bool {
         elapsed < 2 * heartbeat_interval
     }
 
-    /// How long a leader may still lead without another answer, when no majority has answered for `elapsed`. `None`: no
-    /// longer, another leader may have replaced it (check-quorum, thesis §6.2).
+    /// Extension (`pre_vote.rs`): returns the time left until a leader must step down, if no majority has replied for
+    /// `elapsed`. Returns `None` if it must step down now.
     fn may_lead_for(&self, elapsed: Duration, timeout: Duration) -> Option<Duration> {
         timeout.checked_sub(elapsed).filter(|remaining| !remaining.is_zero())
     }
 
     // Replication (§5.3).
 
-    /// A follower takes entries only if its own entry before them, `mine`, is the leader's. Then the two logs are equal
-    /// through it (Log Matching).
+    /// The consistency check: "log contains an entry at prevLogIndex whose term matches prevLogTerm". `mine` is the
+    /// follower's entry at that index. If it matches, so do all earlier entries (Log Matching).
     fn keeps_prefix(&self, prev: EntryId, mine: Option<EntryId>) -> bool {
         mine == Some(prev)
     }
 
-    /// Log Matching does not hold for nodes that were started from copies of different ages. So a follower also
-    /// compares the contents of the logs, not only the ids (see `divergence.rs`).
+    /// Extension (`divergence.rs`): a follower also compares the contents of the logs, because Log Matching does not
+    /// hold after a restore from copies of different ages.
     fn compares_contents(&self) -> bool {
         true
     }
 
-    /// Where the logs part, as far as the follower can say. `first_of_term` is its first entry of the term that it has
-    /// in the place of `prev`, if it has one there; `last` is the end of its log.
+    /// Returns the hint in a rejection. If the follower has a conflicting entry at prevLogIndex, `first_of_term` is its
+    /// first entry of that term. Otherwise its log is too short, and ends at `last`.
     fn conflict(&self, first_of_term: Option<EntryId>, last: Index) -> Conflict {
         first_of_term.map_or(Conflict::Lacks(last + 1), Conflict::Term)
     }
 
-    /// Where the leader looks next. If it has entries of the conflicting term too, the last of them at `last_of_term`,
-    /// the logs can be equal through that one. If not, they part where that term begins.
+    /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, it retries after
+    /// its last one, `last_of_term`. Otherwise it retries at the index in the hint.
     fn next_index(&self, conflict: Conflict, last_of_term: Option<Index>) -> Index {
         last_of_term.map_or(conflict.index(), |last| last + 1)
     }
 
-    // Commit (§5.3, §5.4.2): `advance_commit_index` asks `majority_reached` which entry a majority has, and then this.
+    // Commit (§5.3, §5.4.2).
 
-    /// A leader counts copies only of an entry of its own term. When it commits that entry, it commits all entries
-    /// before it. Figure 8 shows why copies of an older entry do not count.
+    /// "log\[N\].term == currentTerm". Entries of earlier terms are committed only indirectly, together with a later
+    /// entry. Figure 8 shows why counting their copies is unsafe.
     fn may_commit(&self, entry_term: Term, current_term: Term) -> bool {
         entry_term == current_term
     }
 
-    /// A follower commits what the leader has committed, but no more than the message proved. Its commit index never
-    /// falls.
+    /// "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)." The `max` keeps a
+    /// delayed request from lowering it.
     fn follower_commit(&self, commit_index: Index, leader_commit: Index, last_new_index: Index) -> Index {
         commit_index.max(leader_commit.min(last_new_index))
     }
 
-    // Reads (thesis §6.4).
+    // Reads (`reads.rs`, thesis §6.4).
 
-    /// A read waits for a round that begins after the read came.
+    /// A read waits for the first round that starts after it has arrived.
     fn read_round(&self, current_round: u64) -> u64 {
         current_round + 1
     }
 
-    /// The leader has the answers of a majority to the round or a later one: no other leader was elected before the
-    /// read came.
+    /// A read is confirmed once a majority has replied to its round, or to a later one.
     fn is_confirmed(&self, round: u64, replied_round: u64) -> bool {
         round <= replied_round
     }
 
-    /// A leader answers reads once an entry of its own term is committed. Before that it does not know
-    /// which entries are committed (§8).
+    /// A new leader knows the commit index only after it has committed an entry of its own term (§8).
     fn knows_committed(&self, last_committed_term: Term, current_term: Term) -> bool {
         last_committed_term == current_term
     }
 
     // Snapshots (§7, Figure 13).
 
-    /// The entries after the snapshot stay if the log has the snapshot's last entry (step 6).
+    /// Step 6: the entries after the snapshot are kept if the log contains the snapshot's last entry.
     fn keeps_tail(&self, snapshot: EntryId, mine: Option<EntryId>) -> bool {
         mine == Some(snapshot)
     }
@@ -146,7 +144,7 @@ pub trait Rules: TrustRules {
 mod tests {
     use super::*;
 
-    /// A leader may miss one heartbeat. A story or a planted bug tests each of the other rules.
+    /// A leader may miss one heartbeat. Transcripts and planted bugs test the other rules.
     #[test]
     fn leader_contact_expires_after_two_heartbeats() {
         let second = Duration::from_secs(1);

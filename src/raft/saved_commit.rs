@@ -1,16 +1,15 @@
-//! What a node knows to be committed from before its start. The Raft paper does not have this.
+//! Extension: remembers the last committed entry across restarts. In the Raft paper, the commit index is only volatile.
 //!
-//! In Figure 2 the commit index is volatile, and here too it starts at the snapshot. But a node also saves its last
-//! committed entry in the file `committed`. After a restart, it uses that entry to refuse a conflicting log
-//! (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to answer local reads.
+//! `commit_index` is volatile here too, and restarts at the snapshot. In addition, a node saves its last committed
+//! entry in the file `committed`. After a restart, it uses that entry to refuse a diverged log (`divergence.rs`), to
+//! notice that its disk has lost data (`missing_entry.rs`), and to answer local reads.
 
 use super::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
-    /// Before its start this node knew that the log was committed through `last`, with this checksum. Call it before
-    /// the first step. If the log lacks that entry, the node waits for it, and the first step logs that. An entry
-    /// before the end of the snapshot is outdated, and is ignored.
+    /// Restores the entry and checksum from the file `committed`. Call it before the first step. If the log lacks the
+    /// entry, the node waits for it, and the first step logs that. An entry before the end of the snapshot is ignored.
     pub fn remember_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.contains(last, checksum) {
             self.saved_commit = SavedCommit::Through(last.index);
@@ -19,7 +18,7 @@ impl Raft {
         }
     }
 
-    /// Everything through here is committed, as this node knows now or knew before its start.
+    /// Returns the highest index known to be committed, in this run or an earlier one.
     pub fn known_committed(&self) -> Index {
         match self.saved_commit {
             SavedCommit::Through(index) => self.commit_index().max(index.min(self.log.last().index)),
@@ -27,14 +26,14 @@ impl Raft {
         }
     }
 
-    /// The entries that are known to be committed, after the last applied one. None, if a snapshot that is not in place
-    /// yet holds the next one.
+    /// Returns the entries after `applied` that are known to be committed. Returns none if the next one is in a
+    /// snapshot that is not installed yet.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
         let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
         self.log.range(applied + 1, last)
     }
 
-    /// Why a local read could deny data that the cluster has; `None`: it may be answered.
+    /// Returns the reason to refuse local reads, if they could miss data that the cluster has.
     pub(crate) fn local_read_error(&self) -> Option<String> {
         match &self.saved_commit {
             _ if self.trust.is_rejected(self.leader(), self.log.disk_entries()) => {
@@ -48,17 +47,17 @@ impl Raft {
         }
     }
 
-    /// The entry that the file `committed` should name now. `None`: the file must stay as it is.
+    /// Returns the entry to save in the file `committed`, or `None` if the file must not change.
     pub(crate) fn commit_to_save(&self) -> Option<EntryId> {
         match self.saved_commit {
             SavedCommit::Missing(_) => None,
-            // The log may have committed entries after the snapshot, and the next start must not deny them.
+            // Entries after the snapshot may be committed too. Saving the base would hide them after a restart.
             SavedCommit::Unknown if self.commit_index() == self.log.base().index => None,
             SavedCommit::Unknown | SavedCommit::Through(_) => self.log.id(self.known_committed()),
         }
     }
 
-    /// Call it at the end of a step. A node without a saved entry knows what is committed once it has caught up with a
+    /// Runs at the end of each step. A node without a saved entry learns what is committed once it has caught up with a
     /// leader that has committed an entry of its own term (§8).
     pub(super) fn update_saved_commit(&mut self) {
         self.update_missing_entry();

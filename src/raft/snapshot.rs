@@ -1,8 +1,8 @@
-//! InstallSnapshot (§7, Figure 13).
+//! The InstallSnapshot RPC (§7, Figure 13).
 //!
-//! The content of a snapshot never passes through here, only its description ([`SnapshotMeta`]). The code outside makes
-//! it, reads a leader's pieces from its file and stores a follower's pieces. A leader sends one piece at a time. The
-//! follower says how much it has stored, and the leader goes on from there. The next heartbeat repeats what was lost.
+//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The caller writes snapshots, reads the leader's
+//! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
+//! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl Raft {
         };
     }
 
-    /// InstallSnapshot at a follower (Figure 13).
+    /// Figure 13, receiver implementation, steps 2 to 4.
     pub(super) fn on_install_snapshot(&mut self, from: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
             return self.on_committed_snapshot(from, meta);
@@ -64,7 +64,7 @@ impl Raft {
         let stored_bytes = match &mut self.incoming_snapshot {
             Some(incoming) if incoming.meta == meta => {
                 if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
-                    // An earlier piece is still being stored; the answer follows when that is done.
+                    // An earlier chunk is still being written. `on_chunk_stored` will reply.
                     return;
                 }
                 if offset == incoming.stored_bytes && !data.is_empty() {
@@ -79,7 +79,7 @@ impl Raft {
         self.send(from, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
     }
 
-    /// This node has committed as much as the leader's snapshot holds. Is it the same?
+    /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
     fn on_committed_snapshot(&mut self, from: NodeId, SnapshotMeta { last, sum, .. }: SnapshotMeta) {
         let compares_contents = self.config.rules.compares_contents();
         if compares_contents && last.index < self.log.base().index {
@@ -100,8 +100,7 @@ impl Raft {
     }
 
     pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored: u64) {
-        // If another leader's snapshot came in between, this one has begun again: the end of an old piece does not
-        // count.
+        // Ignore a chunk from an earlier transfer, which another leader's snapshot has interrupted.
         let is_awaited =
             |incoming: &&mut IncomingSnapshot| incoming.meta == meta && incoming.pending_chunk_end == Some(stored);
         let Some(incoming) = self.incoming_snapshot.as_mut().filter(is_awaited) else { return };
@@ -117,8 +116,7 @@ impl Raft {
 
     pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, why: String) {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_some() {
-            // The leader sends it again, and verifies its own file. Until that helps, the same snapshot may fail many
-            // times.
+            // The leader verifies its file and resends it. The same snapshot may fail many times, so log it only once.
             if self.discarded_snapshot.replace(meta) != Some(meta) {
                 self.report_error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
             }
@@ -126,13 +124,12 @@ impl Raft {
         }
     }
 
-    /// The snapshot is whole. It replaces everything through its last entry; term and vote stay (Figure 13, steps 6 to
-    /// 8).
+    /// Installs a completely received snapshot, and keeps the term and vote (Figure 13, steps 6 to 8).
     pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_none() {
             return;
         }
-        // A node that knows no leader ignores it; the next leader will send it again.
+        // Without a known leader, ignore the snapshot. The next leader will send it again.
         let State::Follower { leader: Some(from) } = self.state else { return };
         if meta.last.index <= self.known_committed() {
             return self.on_committed_snapshot(from, meta);

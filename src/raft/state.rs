@@ -1,4 +1,4 @@
-//! The state of a node (Figure 2), and the only ways to change its term, its vote, its commit index and its role.
+//! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::trust::Trust;
 use crate::types::message::{Body, Message};
 use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term};
 
-/// One node's part of the algorithm.
+/// The Raft state machine of one node.
 #[derive(Clone, Debug)]
 pub struct Raft {
     // Figure 2: persistent state on all servers, "updated on stable storage before responding to RPCs". Every change
@@ -81,7 +81,7 @@ pub struct LogOutput {
     pub repeated_errors: Complaints,
 }
 
-/// What a node knows from its start and never changes.
+/// The fixed configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub id: NodeId,
@@ -90,19 +90,18 @@ pub struct Config {
     /// The identity of this node's data directory.
     pub disk: DiskId,
     pub new_disk: bool,
-    /// Pre-vote (thesis §9.6) and check-quorum (thesis §6.2) together. Without them this is the paper's plain protocol.
-    /// One of the two alone livelocks in partial partitions.
+    /// Enables both pre-vote (thesis §9.6) and check-quorum (thesis §6.2). The paper's protocol has neither.
     pub pre_vote: bool,
     /// The election timeout is drawn uniformly from this range (§5.2).
     pub election_timeout: (Duration, Duration),
     pub heartbeat_interval: Duration,
-    /// The settings as the START line shows them.
+    /// The settings, for the START line.
     pub settings: StartSettings,
-    /// [`Paper`](super::rules::Paper); the simulation replaces a rule to plant a bug.
+    /// Normally [`Paper`](super::rules::Paper). The simulation replaces a rule to plant a bug.
     pub rules: &'static dyn Rules,
 }
 
-/// A role and the data that only this role has: a follower cannot touch a `next_index`.
+/// A role, with the data that only this role has.
 #[derive(Clone, Debug)]
 pub enum State {
     Follower { leader: Option<NodeId> },
@@ -111,18 +110,17 @@ pub enum State {
     Leader(Leader),
 }
 
-/// The answers of one round of votes. Each round has its own tally. A pre-vote does not count in an election, nor does
-/// an answer of an older term. But a pre-vote that comes late counts in the next round of its term: pre-votes carry no
-/// number of their round, and at worst there is one election too many.
+/// The replies in one election or pre-vote. Pre-votes and replies from older terms never count in an election. A late
+/// pre-vote can count in the next pre-vote of the same term, which at worst causes an unnecessary election.
 #[derive(Clone, Debug)]
 pub struct Tally {
-    /// Has each node granted its vote?
+    /// For each node that has replied, whether it granted its vote.
     pub ballots: BTreeMap<NodeId, bool>,
     pub started_at: Duration,
 }
 
 impl Tally {
-    /// A round begins with the candidate's own vote alone.
+    /// Starts with the candidate's own vote.
     pub fn new(candidate: NodeId, started_at: Duration) -> Tally {
         Tally { ballots: BTreeMap::from([(candidate, true)]), started_at }
     }
@@ -147,7 +145,7 @@ impl State {
         }
     }
 
-    /// What a leader knows of this follower.
+    /// Returns the follower's progress, if this node is the leader.
     pub fn progress(&mut self, follower: NodeId) -> Option<&mut Progress> {
         match self {
             State::Leader(leader) => leader.progress.get_mut(&follower),
@@ -156,52 +154,51 @@ impl State {
     }
 }
 
-/// A leader's snapshot of which this follower has only a part.
+/// A leader's snapshot that this follower has partly received.
 #[derive(Clone, Debug)]
 pub struct IncomingSnapshot {
     pub meta: SnapshotMeta,
-    /// How many bytes are stored.
     pub stored_bytes: u64,
-    /// Where the piece ends that is being stored now, in bytes; `None`: none is. The node takes one piece at a time.
+    /// The end offset of the chunk that is being written, if any. Only one chunk is written at a time.
     pub pending_chunk_end: Option<u64>,
 }
 
-/// What the file `committed` says about the log (`saved_commit.rs`).
+/// The state of the file `committed` (`saved_commit.rs`).
 #[derive(Clone, Debug)]
 pub enum SavedCommit {
     /// There is no usable file, and the node has not caught up with a leader yet.
     Unknown,
-    /// The log is committed through this index. This is not the commit index, but no leader may contradict it.
+    /// The log is committed up to this index. It may be ahead of the commit index, and no leader may overwrite it.
     Through(Index),
     Missing(MissingEntry),
 }
 
-/// An entry that the file `committed` names, and that the log lacks (`missing_entry.rs`).
+/// An entry that is in the file `committed`, but not in the log (`missing_entry.rs`).
 #[derive(Clone, Debug)]
 pub struct MissingEntry {
     pub id: EntryId,
-    /// The checksum of the log through it.
+    /// The checksum of the log up to the entry.
     pub checksum: u32,
-    /// The peers whose last vote request has shown that they do not have it either.
+    /// The peers whose last vote request shows that they lack the entry too.
     pub peers_without: BTreeSet<NodeId>,
     pub is_logged: bool,
 }
 
-/// Bugs that no rule can hold: the simulation plants them around a step.
+/// Bugs that the simulation plants by changing the state before or after a step.
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/simulation/planted.rs"]
 mod planted;
 
-/// The part of the state that decides what a node does next: the search through all stories compares nodes by it.
+/// Hashes the state that determines a node's behaviour, so that the exhaustive search can compare nodes.
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/search/likeness.rs"]
 mod likeness;
 
 impl Raft {
-    /// A node starts as a follower (§5.2), with what its disk held. `snapshot` replaces the log through its base; the
-    /// state machine holds its content already. The [`Ready`] logs the start and sets the first timer.
+    /// Creates a follower (§5.2) from the state on disk. `snapshot` covers the log up to its base, and must already be
+    /// loaded into the state machine. The [`Ready`] logs the START line, and starts the election timer.
     pub fn new(
         config: Config,
         mut persistent: Persistent,
@@ -261,7 +258,7 @@ impl Raft {
         &self.log
     }
 
-    /// The leader of the current term, if it is known.
+    /// Returns the leader of the current term, if it is known.
     pub fn leader(&self) -> Option<NodeId> {
         match self.state {
             State::Follower { leader } => leader,
@@ -274,35 +271,35 @@ impl Raft {
         self.state.role()
     }
 
-    /// Changes how much one step may send and apply.
+    /// Sets the limits on how much one step sends and applies.
     pub fn set_window(&mut self, window: Window) {
         self.window = window;
     }
 
-    /// Says when the election timer will fire; `None`: it does not run. A voter logs how much time it had left.
+    /// Sets the time at which the election timer will fire, or `None` if it is stopped. Only log lines use it.
     pub fn set_election_deadline(&mut self, deadline: Option<Duration>) {
         self.output.election_deadline = deadline;
     }
 
-    /// What is committed stays committed (Figure 2: the commit index increases monotonically).
+    /// Figure 2: the commit index "increases monotonically".
     pub(super) fn set_commit_index(&mut self, index: Index) {
         let last = self.log.last().index;
         assert!(self.commit_index <= index && index <= last, "{} -> {index} of {last}", self.commit_index);
         self.commit_index = index;
     }
 
-    /// Changes term and vote: in memory and on disk, in one record.
+    /// Sets the term and the vote, and queues one record with both for the disk.
     pub(super) fn set_term_and_vote(&mut self, term: Term, voted_for: Option<NodeId>) {
         let is_first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
         assert!(term > self.current_term || is_first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
         self.current_term = term;
         self.voted_for = voted_for;
         self.ready.records.push(Record::Vote { term, voted_for });
-        // Messages of the older term are dropped.
+        // Drop the queued messages of an older term.
         self.ready.messages.retain(|(_, message)| message.term == term);
     }
 
-    /// Every change to follower passes here. The term stays, and so does the vote: it is for the whole term (§5.2).
+    /// Converts to follower. The term and the vote are kept, because a vote is valid for the entire term (§5.2).
     pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: Reason) {
         self.report_appended();
         let from = self.role();
@@ -310,7 +307,7 @@ impl Raft {
         if let State::Leader(leader) = old_state {
             let unknown = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
             self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, unknown(index))));
-            // A read changes nothing, so its client may ask again.
+            // A read has no effect, so its client can safely retry.
             self.ready.refusals.extend(leader.pending_reads.into_iter().map(|(_, token)| (token, Refusal::NoLeader)));
             self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
             self.last_contact = self.now;
@@ -321,8 +318,7 @@ impl Raft {
         }
     }
 
-    /// Every other change of role passes here. A pre-candidate that starts another round keeps its role: that is logged
-    /// as asking again.
+    /// Converts to any role but follower, and logs the change. A repeated pre-vote is logged as a retry.
     pub(super) fn change_role(&mut self, state: State, why: Reason) {
         let from = self.role();
         self.state = state;
@@ -330,8 +326,7 @@ impl Raft {
         self.report(if is_retry { Fact::AskedAgain { why } } else { Fact::State { from, why } });
     }
 
-    /// Restarts the election timer with a new timeout. This gives only the range: `RaftTimers::set_election` in
-    /// `node/raft_loop/timers.rs` draws the timeout from it.
+    /// Restarts the election timer. `RaftTimers::set_election` in `node/raft_loop/timers.rs` draws the random timeout.
     pub(super) fn reset_election_timer(&mut self) {
         let (min, max) = self.config.election_timeout;
         self.ready.election_timer = Some(ElectionTimer { min, max });

@@ -1,4 +1,4 @@
-//! What people see of a node's state, besides role, term and log.
+//! Read-only views of a node's state, for the `status` request.
 
 use std::time::Duration;
 
@@ -7,23 +7,23 @@ use crate::event::PeerState;
 use crate::types::{Distrust, Index, NodeId};
 
 impl Raft {
-    /// The highest commit index that a leader has sent; on a leader its own.
+    /// Returns the highest commit index received from a leader, or this node's own if that is higher.
     pub fn leader_commit(&self) -> Index {
         self.leader_commit.max(self.commit_index())
     }
 
-    /// Each peer, and whether there is a connection to it.
+    /// Returns each peer, and whether it is connected.
     pub fn connections(&self) -> Vec<(NodeId, bool)> {
         let is_up = |peer: &NodeId| self.links.get(peer) == Some(&PeerState::Connected);
         self.peers().into_iter().map(|peer| (peer, is_up(&peer))).collect()
     }
 
-    /// What a leader knows of each peer: `next_index` and `match_index`. Empty if this node does not lead.
+    /// Returns each follower with its `next_index` and `match_index`. Empty unless this node is the leader.
     pub fn progress(&self) -> Vec<(NodeId, Index, Index)> {
         if let State::Leader(leader) = &self.state { leader.indexes() } else { Vec::new() }
     }
 
-    /// The nodes that this one does not trust, and why.
+    /// Returns the nodes that this node does not trust, with the reason.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
         let mut nodes = self.trust.untrusted(self.log.disk_entries());
         if self.diverged_at.is_some() {
@@ -33,7 +33,8 @@ impl Raft {
         nodes
     }
 
-    /// How long ago this node last heard its leader, or as leader a majority. `None` without a leader.
+    /// Returns the time since this node last heard from its leader or, on a leader, from a majority. Returns `None` if
+    /// no leader is known.
     pub fn time_since_contact(&self) -> Option<Duration> {
         match &self.state {
             State::Follower { leader: Some(_) } => Some(self.now.saturating_sub(self.last_contact)),

@@ -1,4 +1,8 @@
-//! The algorithm's door to [`crate::trust`]: it asks there which processes are trusted, and carries out the answer.
+//! Extension: nodes that return with an empty or different disk. The Raft paper assumes that disks are never lost.
+//!
+//! Such a node has forgotten its votes and entries, so it could vote twice in a term, or help to elect a leader that
+//! lacks a committed entry. [`crate::trust`] tracks the id of each node's disk, and decides whom to trust. This file
+//! applies those decisions to the algorithm.
 
 use super::ready::Refusal;
 use super::state::{Raft, State};
@@ -8,8 +12,8 @@ use crate::types::message::{Body, Kind, Message};
 use crate::types::{Command, Disk, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
 
 impl Raft {
-    /// How this node introduces itself in the first line on each connection. Send it only when the last step is on
-    /// disk: it may tell what that step wrote.
+    /// Returns the handshake line that this node sends on each connection. Send it only after the last step is synced,
+    /// because it may contain state from that step.
     pub fn hello(&self) -> Hello {
         self.trust.hello()
     }
@@ -18,19 +22,20 @@ impl Raft {
         self.trust.identity()
     }
 
-    /// The disk of the process that this step answers; `None`: no trusted process of the peer was heard yet. If the
-    /// peer has come back with another disk, it must not get these answers.
+    /// Returns the disk of the peer process that this node's replies are meant for, or `None` if no trusted process of
+    /// the peer has connected yet. A process with another disk must not receive those replies.
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.trust.last_trusted_disk_of(peer)
     }
 
-    /// Is the sender trusted? If not, it is told so, and what it says changes nothing.
+    /// Returns true if the sender is trusted. Otherwise the sender may be sent a refusal, and its message must be
+    /// ignored.
     pub(super) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let node = from.node;
         match self.trust.check_sender(from, message, self.log.disk_entries()) {
             Standing::Trusted => true,
             Standing::Replaced => {
-                // The peer has come back with another disk. A vote for the old process must not elect the new one.
+                // The peer has returned with another disk. A vote for the old process must not elect the new one.
                 self.ready.messages.retain(|(to, message)| *to != node || message.body.kind() != Kind::Answer);
                 true
             }
@@ -42,7 +47,7 @@ impl Raft {
         }
     }
 
-    /// A connection with the peer was opened, and this is its hello.
+    /// Handles a peer's hello on a new outbound connection.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
         self.trust.on_disconnect(hello.node);
         if self.peers().contains(&hello.node) {
@@ -50,7 +55,7 @@ impl Raft {
         }
     }
 
-    /// The peer does not trust this node's disk.
+    /// Handles a peer's notice that it does not trust this node's disk.
     pub(super) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.disk_entries()) else { return };
         self.report_repeated_error(&error);
@@ -59,8 +64,7 @@ impl Raft {
         }
     }
 
-    /// Steps down if this node may not vote in this term: a candidate or leader has voted for itself, and that vote
-    /// does not count.
+    /// Steps down if this node may not vote in this term, because its vote for itself is then invalid.
     fn step_down_if_ineligible(&mut self) {
         if self.role() != Role::Follower
             && let Err(why) = self.check_may_vote(self.current_term())
@@ -69,7 +73,7 @@ impl Raft {
         }
     }
 
-    /// May this node vote in `term`, for itself or another?
+    /// Checks that this node's disk allows it to vote in `term`, for itself or for another node.
     fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
         self.trust.may_vote_in(term, self.log.disk_entries())
     }
@@ -113,19 +117,19 @@ impl Raft {
         }
     }
 
-    /// The entry that names the disks that no entry has named, if there are any.
+    /// Returns the command that registers the disks which are not in the log yet, if there are any.
     pub(super) fn disks_to_register(&self) -> Option<Command> {
         self.trust.disks_to_register(self.log.disk_entries())
     }
 
-    /// A leader names the disks that no entry has named.
+    /// On a leader, appends an entry that registers newly seen disks.
     pub(super) fn register_disks(&mut self) {
         let State::Leader(_) = self.state else { return };
         let Some(command) = self.disks_to_register() else { return };
         self.append_internal_entry(command, Source::NamesDisks);
     }
 
-    /// A client wants the node to be trusted with the disk that it has come back with.
+    /// Handles a client's request to trust `node` again, with its current disk.
     pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
         let refusal = match self.trust.readmission(node, is_leader, self.log.disk_entries()) {
@@ -144,7 +148,7 @@ impl Raft {
         self.ready.refusals.push((token, refusal));
     }
 
-    /// The node has nothing of what its lost disk had acknowledged.
+    /// Forgets the entries that the node acknowledged with its lost disk.
     fn reset_progress(&mut self, node: NodeId) {
         if let Some(progress) = self.state.progress(node) {
             progress.reset_match();
@@ -152,8 +156,7 @@ impl Raft {
         }
     }
 
-    /// Takes over `identity`: what is known of cluster and disks after entries about them were committed, or a snapshot
-    /// was installed.
+    /// Adopts the cluster id and the trusted disks from committed entries, or from an installed snapshot.
     pub(super) fn update_identity(&mut self, identity: Identity) {
         let Some(readmitted) = self.trust.update_identity(identity, self.log.disk_entries()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));

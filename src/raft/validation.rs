@@ -11,7 +11,7 @@ use crate::types::{Entry, EntryId, Hello, NodeId, Term};
 const MAX_TERM_JUMP: Term = 1_000_000_000;
 
 impl Raft {
-    /// Passes a message on to `receive` if its sender is a trusted peer, and its term is plausible.
+    /// Passes a message on to `on_message` if its sender is a trusted peer, and its term is plausible.
     pub(super) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {

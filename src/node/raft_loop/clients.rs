@@ -1,5 +1,5 @@
-//! Sends the raft loop's answers to the clients' connections, and logs the CLIENT lines. [`crate::requests`] decides
-//! what the answers are.
+//! Sends the raft loop's replies to the client connections, and logs the CLIENT lines. [`crate::requests`] builds the
+//! replies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use crate::types::Entry;
 use crate::wire::client::{Answer, Request};
 
 pub struct Clients {
-    /// The connections whose answers this turn must write.
+    /// The connections with buffered replies.
     unflushed: Vec<Arc<ReplyWriter>>,
-    /// The last step that answered writes did so on more than [`GROUP_COMMIT_THRESHOLD`] connections.
+    /// True if the last flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections.
     pub needs_group_commit: bool,
     lines: ClientLineLimiter,
     pub local_reads: LocalReads,
@@ -39,7 +39,7 @@ impl Clients {
         }
     }
 
-    /// Logs the line of a response, and sends its answer.
+    /// Sends a response, and logs its CLIENT line if it has one.
     pub fn respond(&mut self, response: Option<Response<ReplyTo>>, replica: &Replica) {
         let Some(Response { client, answer, line, .. }) = response else { return };
         if let Some(line) = line {
@@ -48,7 +48,7 @@ impl Clients {
         self.reply(client, answer);
     }
 
-    /// Answers a question from the store and the state as they are now.
+    /// Answers a read-only request from the current state.
     pub fn answer_query(&mut self, request: &Request, to: ReplyTo, replica: &Replica) {
         let reply = match request {
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
@@ -62,10 +62,10 @@ impl Clients {
         self.reply(to, reply);
     }
 
-    /// Sends an answer. [`Clients::flush_replies`] writes the answers to writes.
+    /// Sends a reply. Replies to writes are buffered until [`Clients::flush_replies`].
     pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
         match to {
-            // The connection may be gone; then no thread waits.
+            // This fails only if the connection is closed.
             ReplyTo::Thread(to) => drop(to.send(reply.into())),
             ReplyTo::Loop(number, writer) => {
                 if writer.push(number, reply.into()) {
@@ -75,7 +75,7 @@ impl Clients {
         }
     }
 
-    /// Writes the answers that came since the last time.
+    /// Writes the buffered replies to their sockets.
     pub fn flush_replies(&mut self) {
         if !self.unflushed.is_empty() {
             self.needs_group_commit = self.unflushed.len() > GROUP_COMMIT_THRESHOLD;
@@ -84,7 +84,7 @@ impl Clients {
         }
     }
 
-    /// Logs a CLIENT line. Lines `about` the same thing are counted instead, and so are those that come too fast.
+    /// Logs a CLIENT line, or only counts it if it repeats a recent `dedup_key` or exceeds the rate limit.
     pub fn report(&mut self, dedup_key: &str, text: &str, replica: &Replica) {
         if let Some(text) = self.lines.filter(replica.node.clock.now(), dedup_key, text) {
             replica.report(Fact::Client { text });
@@ -101,15 +101,15 @@ impl Clients {
         if replica.uses_ranges { self.report(&text, &text, replica) } else { replica.report(Fact::Client { text }) }
     }
 
-    /// Logs how many lines were left out, once their time is over.
+    /// Logs the counts of suppressed lines that are due.
     pub fn report_suppressed(&mut self, replica: &Replica) {
         for text in self.lines.due_summaries(replica.node.clock.now()) {
             replica.report(Fact::Client { text });
         }
     }
 
-    /// The last step has changed the term, the role or the leader. This logs at once how many lines were left out, with
-    /// the term and role in which they were true: a leader must not log "redirected to node_3".
+    /// Logs all counts of suppressed lines now, with the term and role from before the last step. Call it when the role
+    /// changes: a leader must not log "redirected to node_3".
     pub fn flush_suppressed(&mut self, replica: &Replica) {
         for text in self.lines.flush() {
             replica.report_before_step(Fact::Client { text });

@@ -1,5 +1,5 @@
-//! Snapshots from the loop's side (§7): when to seal the log, and how the results of the snapshot thread take effect.
-//! The loop itself only writes one small file, renames, and syncs a directory.
+//! The raft loop's part of log compaction (§7): it rotates the log file, and handles the results of the snapshot
+//! thread. The loop itself only writes one small file, renames files, and syncs the directory.
 
 use std::sync::Arc;
 
@@ -19,22 +19,22 @@ use crate::types::{Record, SnapshotMeta};
 pub struct Compaction {
     /// The jobs for the snapshot thread.
     jobs: Arc<Queue<Job>>,
-    /// Only a log with more bytes than this is compacted.
+    /// The log is compacted only when it is larger than this.
     min_log_bytes: u64,
     is_writing: bool,
     /// The snapshot whose file is being verified.
     verifying: Option<SnapshotMeta>,
-    /// The snapshot that replaces the beginning of the log, for followers that need it.
+    /// The current snapshot, for followers that need it.
     file: Option<Arc<SnapshotFile>>,
-    /// Whole snapshots from leaders that the loop has heard of in this turn: usually one, but more if leaders changed
-    /// while the thread was busy.
+    /// The complete snapshots received in this iteration. There is more than one only if the leader changed while the
+    /// snapshot thread was busy.
     received: Vec<Stored>,
-    /// The content of a snapshot that is on disk and will replace the state machine.
+    /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
     installed_store: Option<Store>,
 }
 
 impl Compaction {
-    /// Starts the snapshot thread. `file` is the node's present snapshot.
+    /// Starts the snapshot thread. `file` is the node's current snapshot.
     pub fn start(
         receiver: Receiver,
         inbox: Inbox,
@@ -54,7 +54,7 @@ impl Compaction {
         })
     }
 
-    /// Frees something large in the snapshot thread, or here if too much waits there.
+    /// Drops a large value on the snapshot thread, or here if that thread's queue is full.
     pub fn free(&self, value: impl Send + 'static) {
         self.jobs.try_push(Job::Drop(Box::new(value)));
     }
@@ -69,12 +69,12 @@ impl Compaction {
         }
     }
 
-    /// Seals a long log, and makes a snapshot if that frees enough. Call it only when all is on disk: the new log file
-    /// begins with the state in memory.
+    /// Rotates a long log, and starts a snapshot if that frees enough space. Call it only when everything is synced,
+    /// because the new log file starts with the state in memory.
     pub fn compact_if_due(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
         let Replica { raft, wal, store, .. } = &*replica;
         let files = LogFiles { grown_bytes: wal.grown_bytes(), limit: self.min_log_bytes };
-        // After a start it takes many steps to apply the log again. A new file would repeat what is not applied.
+        // After a restart, applying the log takes many steps. A new file would have to repeat the unapplied entries.
         let is_applying = store.last_applied() < raft.commit_index();
         if self.is_writing || is_applying || raft.snapshot_due(&files).is_none() {
             return Ok(());
@@ -90,14 +90,14 @@ impl Compaction {
         Ok(())
     }
 
-    /// Seals the log, and lets the thread write a copy of the state machine as a snapshot.
+    /// Rotates the log, and has the snapshot thread write a copy of the state machine.
     fn start_snapshot(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
         self.jobs.force_push(Job::Write(rotate_log(replica)?));
         self.is_writing = true;
         Ok(())
     }
 
-    /// The snapshot is made. It replaces what it was made of, unless a leader's newer one already did.
+    /// Replaces the old log files with the new snapshot, unless a newer one from a leader was installed meanwhile.
     fn publish(&mut self, made: Made, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
         self.is_writing = false;
         match replica.write(replica.status(), |wal| wal.publish(made))? {
@@ -113,7 +113,7 @@ impl Compaction {
         }
     }
 
-    /// No snapshot was made. The sealed log stays on the disk as it is.
+    /// Logs a full disk, and keeps the old log files. Any other error is fatal.
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
         self.is_writing = false;
         let DiskError { path, what, no_room: true, .. } = error else { return Err(error) };
@@ -123,8 +123,7 @@ impl Compaction {
         Ok(())
     }
 
-    /// A follower did not take this snapshot, or a piece of it cannot be read. If it is the present one, verify its
-    /// file.
+    /// Starts verifying the current snapshot file, after a follower rejected it or a chunk could not be read.
     pub fn verify(&mut self, meta: SnapshotMeta) {
         if let Some(file) = self.file(meta).filter(|_| !self.is_writing && self.verifying.is_none()) {
             self.jobs.force_push(Job::Verify(file.clone()));
@@ -132,11 +131,11 @@ impl Compaction {
         }
     }
 
-    /// The file is verified, or this is wrong with it. A newer one may have replaced it since.
+    /// Replaces the snapshot if it is corrupt, and is still the current one.
     fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica) -> Result<(), DiskError> {
         match self.verifying.take().zip(result.err()) {
             Some((meta, why)) if self.file(meta).is_some() => {
-                // No follower gets it any more, so none complains of it while there is no room for the new one.
+                // Stop sending it, so that followers do not keep rejecting it if the disk is too full for a new one.
                 self.replace_file(None);
                 let text = format!(
                     "the snapshot on this node's disk is damaged: {why}; writing a new one from memory. Do not \
@@ -164,7 +163,7 @@ impl Compaction {
         }
     }
 
-    /// A piece of a leader's snapshot is stored, or it was the last piece and the snapshot is wrong.
+    /// Converts the result of storing a chunk to an input. The last chunk also completes the verification.
     fn on_chunk_stored(&mut self, meta: SnapshotMeta, received: Received, replica: &Replica) -> Input {
         match received {
             Received::Through(through) => Input::ChunkStored { meta, through },
@@ -179,7 +178,7 @@ impl Compaction {
         }
     }
 
-    /// Writes a leader's snapshot and a new log file in place of all that is on disk.
+    /// Replaces everything on disk with a leader's snapshot and a new log file.
     pub fn install(&mut self, meta: SnapshotMeta, records: &[Record], wal: &mut Wal) -> Result<(), DiskError> {
         let Some(position) = self.received.iter().position(|stored| stored.meta() == meta) else {
             panic!("the snapshot through {} is installed, but was never stored", meta.last)
@@ -190,7 +189,7 @@ impl Compaction {
         Ok(())
     }
 
-    /// The snapshot is on disk: its content replaces the state machine.
+    /// Replaces the state machine with the snapshot that `install` has written.
     pub fn replace_store(&mut self, meta: SnapshotMeta, store: &mut Store) {
         let Some(new) = self.installed_store.take().filter(|new| new.last_applied() == meta.last.index) else {
             panic!("the snapshot through {} is installed, but was never written", meta.last)
@@ -198,7 +197,7 @@ impl Compaction {
         self.free(std::mem::replace(store, new));
     }
 
-    /// Frees the stored snapshots that the algorithm did not want.
+    /// Frees the received snapshots that the algorithm did not install.
     pub fn free_unused_snapshots(&mut self) {
         let stored = std::mem::take(&mut self.received);
         if !stored.is_empty() {
@@ -206,7 +205,7 @@ impl Compaction {
         }
     }
 
-    /// The snapshot's file, if it is the present one.
+    /// Returns the file of this snapshot, if it is the current one.
     fn file(&self, meta: SnapshotMeta) -> Option<&Arc<SnapshotFile>> {
         self.file.as_ref().filter(|file| file.meta() == meta)
     }
@@ -218,7 +217,7 @@ impl Compaction {
     }
 }
 
-/// The log goes on in a new file. Returns the state so far, ready to become a snapshot: a copy, which shares all texts.
+/// Continues the log in a new file. Returns a copy of the state machine for the snapshot. The copy shares all strings.
 fn rotate_log(replica: &mut Replica) -> Result<Sealed, DiskError> {
     let (opening, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
     replica.write(replica.status(), |wal| wal.rotate(&opening, store))

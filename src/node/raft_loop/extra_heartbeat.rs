@@ -1,6 +1,6 @@
 //! Logs the heartbeats that a leader sends between its regular ones, mostly to confirm a read (thesis §6.4).
 //!
-//! They reset the followers' election timers, too. Without a line, `no heartbeat for 6.768 s` would contradict the
+//! They also reset the followers' election timers. Without these lines, `no heartbeat for 6.768 s` would contradict the
 //! timestamps before it.
 
 use crate::event::Fact;
@@ -9,7 +9,7 @@ use crate::raft::ready::Input;
 use crate::types::Role;
 use crate::types::message::Body;
 
-/// The line for an input that is such a heartbeat, or causes one. Call it before the step.
+/// Returns the log line if `input` is an extra heartbeat, or causes one. Call it before the step.
 pub fn log_line(raft: &Raft, input: &Input) -> Option<Fact> {
     match (raft.role(), input) {
         (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => {

@@ -16,7 +16,7 @@ impl RaftLoop {
         self.clients.reply(reply, faults::list_active(&self.node));
     }
 
-    /// Carries out a fault that a client wants, or says why not. Everything is on disk before this call.
+    /// Injects a fault, or replies with the reason for rejecting it. Call it only when everything is synced.
     pub(super) fn inject_fault(&mut self, fault: &Fault, reply: ReplyTo) -> Result<(), DiskError> {
         if let Some((code, reason)) = faults::rejection(&self.node, fault) {
             let text = format!("fault {fault} refused: {reason}");

@@ -1,5 +1,5 @@
-//! Group commit: with many clients, new appends wait briefly until the previous batch is committed. A larger batch needs
-//! fewer syncs and messages per entry.
+//! Group commit: with many clients, new appends wait briefly until the previous batch is committed. A larger batch
+//! needs fewer syncs and messages per entry.
 
 use std::time::Instant;
 

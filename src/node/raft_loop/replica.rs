@@ -1,4 +1,4 @@
-//! What the raft loop owns: the algorithm, its disk and its state machine.
+//! The state that the raft loop owns: the algorithm, the write-ahead log and the state machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,40 +23,40 @@ pub struct Replica {
     pub raft: Raft,
     pub wal: Wal,
     pub store: Store,
-    /// When the algorithm was last asked to step.
+    /// The time of the last step.
     stepped_at: Duration,
-    /// When this node last heard a leader, or as leader a majority. The algorithm forgets it with the leader.
+    /// When this node last heard from a leader or, as leader, from a majority. It is kept when the leader is lost.
     last_contact: Option<Duration>,
-    /// Term and role when everything was last on disk.
+    /// The term and role at the last sync.
     on_disk: (Term, Role),
     meter: LoadMeter,
     slow_sync: SlowSyncWarning,
-    /// The disk has the note that everything through here is committed.
+    /// The index in the file `committed`.
     saved_commit: Index,
-    /// Standard output is behind, so consecutive entries share a line.
+    /// True while standard output is behind, so that consecutive entries share a line.
     pub uses_ranges: bool,
-    /// An earlier process of this node has applied and logged the entries through here.
+    /// An earlier run of this node has applied and logged the entries up to this index.
     pub committed_at_start: Index,
-    /// How quickly extra heartbeats follow each other.
+    /// Detects a high rate of extra heartbeats.
     extra_heartbeats: Burst,
 }
 
 /// Measures the load for `status`, about once per second.
 struct LoadMeter {
-    /// When the present measurement began.
+    /// The start of the current interval.
     started_at: Duration,
-    /// How many entries had been written then.
+    /// The total number of entries written at that time.
     entries: u64,
-    /// The most items that have waited for a turn since then.
+    /// The longest inbox in the current interval.
     max_queue_len: u64,
-    /// The last measurement: entries per second, and the most items that waited.
+    /// The entries per second and the longest inbox in the previous interval.
     previous: (u64, u64),
 }
 
 impl LoadMeter {
     const INTERVAL: Duration = Duration::from_secs(1);
 
-    /// A turn begins; `items` wait for it.
+    /// Records the length of the inbox, and starts a new interval when one is due.
     fn record(&mut self, now: Duration, entries: u64, items: usize) {
         if now.saturating_sub(self.started_at) >= LoadMeter::INTERVAL {
             let previous = (self.entries_per_second(now, entries), self.max_queue_len);
@@ -110,10 +110,10 @@ impl Replica {
         ready
     }
 
-    /// Adds the line to a step that has logged nothing, unless reads come at a high rate.
+    /// Adds the line to a step that has logged nothing else, unless extra heartbeats arrive at a high rate.
     fn report_extra_heartbeat(&mut self, fact: Fact, ready: &mut Ready) {
         let (at, term, role) = (self.stepped_at, self.raft.current_term(), self.raft.role());
-        // A follower ignores the message of a node that it does not trust.
+        // A follower has ignored the message if its sender is not trusted.
         if !ready.events().is_empty()
             || role == Role::Follower && self.raft.time_since_contact() != Some(Duration::ZERO)
         {
@@ -125,7 +125,7 @@ impl Replica {
         }
     }
 
-    /// While standard output is behind, consecutive entries share a line. A line says when that begins and ends.
+    /// Merges the lines of consecutive entries while standard output is behind, and logs when that starts and ends.
     fn use_ranges_if_needed(&mut self, ready: &mut Ready) {
         let needs_ranges = self.node.log.needs_ranges(self.uses_ranges, ready.events().len());
         if std::mem::replace(&mut self.uses_ranges, needs_ranges) != needs_ranges {
@@ -140,7 +140,7 @@ impl Replica {
         }
     }
 
-    /// Runs `write`, which waits for the disk. If that takes long, clients get `status` as the node's status.
+    /// Runs `write`, which blocks on the disk. If it is slow, `status` requests are answered with the given status.
     pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
         unpoisoned(self.node.current_sync.lock()).begin(self.node.clock.now(), status);
         let result = write(&mut self.wal);
@@ -149,19 +149,19 @@ impl Replica {
         result
     }
 
-    /// Logs that a sync was slow. Call it between two steps: the lines of a step may have an older term.
+    /// Logs a warning if a sync was slow. Call it between steps, because the lines of a step may have an older term.
     pub fn warn_of_slow_sync(&mut self) {
         if let Some(text) = self.slow_sync.take(self.node.clock.now()) {
             self.report(Fact::Disk { text });
         }
     }
 
-    /// All records of the last step are on disk.
+    /// Records that the last step is on disk.
     pub fn mark_synced(&mut self) {
         self.on_disk = (self.raft.current_term(), self.raft.role());
     }
 
-    /// Notes on the disk what is committed, for the next start.
+    /// Updates the file `committed`, for the next startup.
     pub fn save_commit(&mut self) {
         if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.saved_commit) {
             self.wal.save_commit(LogEnd { last, sum: self.raft.log().sum(last.index) });
@@ -173,8 +173,8 @@ impl Replica {
         self.log(fact, self.node.clock.now(), (self.raft.current_term(), self.raft.role()));
     }
 
-    /// Logs with the term and role that are on disk. After a failed write the algorithm is ahead of the disk, and a
-    /// line may say only what the next start will find.
+    /// Logs a line with the term and role that are on disk. After a failed write the algorithm is ahead of the disk,
+    /// and a line must not show state that a restart will lose.
     pub fn report_on_disk(&self, fact: Fact) {
         self.log(fact, self.node.clock.now(), self.on_disk);
     }
@@ -188,10 +188,10 @@ impl Replica {
         self.node.log.report(Event { at, node: self.node.id, term, role, fact });
     }
 
-    /// How long ago this node last heard a leader, or as leader a majority.
+    /// Returns the time since this node last heard from a leader or, as leader, from a majority.
     pub fn time_since_contact(&self) -> Option<Duration> {
-        // `Raft::heard` counts only up to the last step, so the time since then is added. A node alone is its own
-        // majority at any time.
+        // The algorithm counts only up to its last step, so add the time since then. A single node is always its own
+        // majority.
         let now = self.node.clock.now();
         let since_step =
             if self.node.cluster.size() > 1 { now.saturating_sub(self.stepped_at) } else { Duration::ZERO };

@@ -1,5 +1,5 @@
-//! The snapshot thread. It writes snapshots of the state machine, stores a leader's snapshot (§7), and frees large
-//! things. A large state makes all of that slow, and the loop waits for none of it.
+//! The snapshot thread. It writes snapshots of the state machine, stores a leader's snapshot (§7), and drops large
+//! values. With a large state these jobs are slow, and must not block the raft loop.
 
 use std::sync::Arc;
 
@@ -11,24 +11,24 @@ use crate::node::threads;
 use crate::types::message::StoreChunk;
 
 pub enum Job {
-    /// Only one at a time.
+    /// At most one is queued at a time.
     Write(Sealed),
     Store(StoreChunk),
-    /// Only one at a time.
+    /// At most one is queued at a time.
     Verify(Arc<SnapshotFile>),
-    /// Something large, or the last reference to a deleted file: to free it takes time.
+    /// A value that is slow to drop, such as a large collection or the last handle to a deleted file.
     Drop(Box<dyn Send>),
 }
 
 impl Job {
-    /// About how many bytes of memory it takes.
+    /// Returns the approximate memory use in bytes.
     fn weight(&self) -> usize {
         let payload = if let Job::Store(chunk) = self { chunk.data.len() } else { 0 };
         size_of::<Job>() + payload
     }
 }
 
-/// Starts the thread `snapshots`, and returns the queue for its jobs. The results come as [`Incoming::Snapshot`].
+/// Starts the thread `snapshots`, and returns its job queue. It reports results as [`Incoming::Snapshot`].
 pub fn start(mut receiver: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(SNAPSHOT_JOBS, SNAPSHOT_JOB_BYTES, Job::weight));
     let worker_jobs = jobs.clone();
