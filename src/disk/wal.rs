@@ -9,7 +9,7 @@
 //!
 //! 1. [`Wal::rotate`] starts a new file. Its *opening* batch names the *base*, the last entry that the snapshot will
 //!    cover, and repeats the term, the vote and all later entries.
-//! 2. [`Sealed::make`] writes the snapshot on another thread.
+//! 2. `rotate` returns a [`Sealed`], a job that writes the snapshot on another thread.
 //! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
 use std::fs::{File, OpenOptions};
@@ -134,7 +134,8 @@ impl Wal {
         self.guarded(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
-    /// Saves the last committed entry as a hint for the next startup. Does not sync, and ignores errors.
+    /// Saves the last committed entry for the next startup. This is an extension (`raft/saved_commit.rs`), and the
+    /// saved entry may lag behind: it is not synced, and errors are ignored.
     pub fn save_commit(&mut self, end: LogEnd) {
         self.commit_file.write(end);
     }
@@ -191,7 +192,8 @@ impl Wal {
     /// `store` is the state machine as of the base of `opening`. Returns a job that writes it as a snapshot, and can
     /// run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].
     ///
-    /// The new base may precede that of the current file, because a restarted node may not know its commit index yet.
+    /// After a restart the node may have applied fewer entries than before, so the new base can be lower than the old
+    /// one.
     ///
     /// # Errors
     /// Fails if the new file cannot be created, written or synced, or if an earlier operation has failed. The node must
@@ -201,8 +203,8 @@ impl Wal {
         Ok(Sealed { dir: self.dir.clone(), number: self.active.number, base: base_of(opening), store })
     }
 
-    /// Makes a locally written snapshot the current one, unless it is outdated. The files that it replaces are deleted
-    /// in the background.
+    /// Makes `made`, a snapshot that this node has written, the current one, unless it is outdated. The files that it
+    /// replaces are deleted in the background.
     ///
     /// # Errors
     /// Fails if the rename or the directory sync fails, or if an earlier operation has failed. The node must then exit.
@@ -213,8 +215,9 @@ impl Wal {
         })
     }
 
-    /// Replaces the whole log with a snapshot from the leader (Figure 13), followed by `records` in a new file. The
-    /// first record must be the snapshot's base. Returns the snapshot file and the state machine that it contains.
+    /// Replaces all files with `stored`, a snapshot from the leader (Figure 13), and a new log file with `records`.
+    /// These start with the snapshot's base, and repeat any entries that are kept. Returns the snapshot file and the
+    /// state machine that it contains.
     ///
     /// # Errors
     /// Fails on any I/O error, or if an earlier operation has failed. The node must then exit.

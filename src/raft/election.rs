@@ -1,8 +1,10 @@
 //! Leader election (§5.2, §5.4.1): the RequestVote RPC, and the rules for terms, followers and candidates.
 //!
-//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The state is in `state.rs`, and
-//! `self.config.rules` are the conditions in `rules.rs`. `report…` methods only print a log line. You can skip the
-//! calls that are marked "Extension": they are not in the paper.
+//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. Its state is in `state.rs`, and
+//! `self.config.rules` are the conditions in `rules.rs`. "Extension" marks what is not in the paper.
+//!
+//! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
+//! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
 
 use super::leader::Leader;
 use super::ready::HeartbeatTimer;
@@ -13,7 +15,7 @@ use crate::types::{Command, DiskId, EntryId, MAX_NUMBER, NodeId, Role, Term};
 
 // Figure 2: RequestVote RPC, receiver implementation.
 impl Raft {
-    /// `last_log` is lastLogIndex and lastLogTerm. The reply is sent only after the vote is on disk.
+    /// `last_log` is lastLogIndex and lastLogTerm. `disk` is only for the extension.
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         // 1. "Reply false if term < currentTerm": `check_term` below has done this.
         let term = self.current_term();
@@ -24,12 +26,12 @@ impl Raft {
         //    grant vote."
         let vote = match self.voted_for() {
             None => eligible.and_then(|()| self.check_up_to_date(last_log)),
-            // A repeated request: the log was checked for the first one.
+            // The same candidate asks again. Its log was checked the first time.
             voted_for if self.config.rules.may_vote(voted_for, candidate) => Ok(()),
             Some(node) if node == self.config.id => Err(Reason::VotedForItself { node }),
             Some(other) => Err(Reason::Voted { candidate: other }),
         };
-        self.send(candidate, Body::RequestVoteReply { granted: vote.is_ok() });
+        let granted = vote.is_ok();
         if let Err(why) = vote {
             self.report(Fact::Denied { pre: false, to: candidate, why });
         } else if self.voted_for().is_none() {
@@ -37,6 +39,7 @@ impl Raft {
             self.report(Fact::Granted { pre: false, to: candidate, term });
             self.reset_election_timer();
         }
+        self.send(candidate, Body::RequestVoteReply { granted });
     }
 
     /// The election restriction (§5.4.1).
@@ -61,7 +64,8 @@ impl Raft {
             self.become_follower(None, why.clone());
             self.report(Fact::Term { from: old_term, why });
         }
-        // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale reply is dropped.
+        // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale leader gets the message `TermIsOver`, and a
+        // stale reply is dropped.
         let is_stale = self.config.rules.is_stale(message, self.current_term());
         if is_stale && let Some(reply) = self.config.rules.answer_to_stale(&message.body) {
             self.report_stale_vote_request(from, message);
@@ -71,10 +75,12 @@ impl Raft {
     }
 }
 
-// Figure 2: rules for followers. `on_message` in `mod.rs` calls the handlers that "respond to RPCs".
+// Figure 2: rules for followers. To "respond to RPCs from candidates and leaders", `on_message` in `raft/mod.rs` calls
+// `on_request_vote` and `on_append_entries`.
 impl Raft {
     /// "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to
-    /// candidate: convert to candidate." `accept_leader` and `on_request_vote` reset the timer in those two cases.
+    /// candidate: convert to candidate." `accept_leader` resets the timer for each AppendEntries, and `on_request_vote`
+    /// for each new vote.
     ///
     /// This is also the last rule for candidates: "If election timeout elapses: start new election."
     pub(super) fn on_election_timeout(&mut self) {
@@ -84,13 +90,16 @@ impl Raft {
         }
         // Print pending COMMIT lines now, while they still belong to the old term.
         self.report_committed(self.commit_index());
-        // Extension (`trust.rs`).
+        // Extension (`trust.rs`): a node that has lost its disk or a committed entry must not become a candidate.
         if self.has_lost_data() {
             return self.wait_for_recovery();
         }
         let why = self.timeout_reason();
-        // Extension (`pre_vote.rs`): a successful pre-vote calls `start_election`.
-        if self.config.pre_vote { self.start_pre_vote(why) } else { self.start_election(why) }
+        // Extension (`pre_vote.rs`): asks the peers first, and calls `start_election` if a majority agrees.
+        if self.config.pre_vote {
+            return self.start_pre_vote(why);
+        }
+        self.start_election(why);
     }
 }
 
@@ -109,15 +118,16 @@ impl Raft {
         // "Reset election timer."
         self.reset_election_timer();
         // "Send RequestVote RPCs to all other servers."
-        self.request_votes(term + 1, |last, voter| Body::RequestVote { last, voter });
+        self.request_votes(term + 1, |last, disk| Body::RequestVote { last, voter: disk });
         // In a cluster of one node, its own vote is a majority.
         self.become_leader_if_elected();
     }
 
     pub(super) fn request_votes(&mut self, term: Term, request: fn(EntryId, Option<DiskId>) -> Body) {
         for peer in self.peers() {
-            // Extension (`trust.rs`): the request names the disk with which the peer was readmitted.
-            self.send(peer, request(self.log.last(), self.trust.readmitted_with(peer, term)));
+            // Extension (`trust.rs`): if the peer has replaced a lost disk, the request confirms its new one.
+            let disk = self.trust.readmitted_with(peer, term);
+            self.send(peer, request(self.log.last(), disk));
         }
     }
 
@@ -125,7 +135,7 @@ impl Raft {
         // Extension (`trust.rs`): the vote of a node that has lost its disk may not count.
         let counts = self.trust.vote_counts(voter, self.current_term());
         let State::Candidate(tally) = &mut self.state else { return };
-        // A vote is final. A later denial is a delayed or duplicated reply to a request of an older term.
+        // Keep a granted vote. The denial of an older request can arrive after it, and carries the current term.
         if counts && tally.ballots.get(&voter) != Some(&true) && tally.record(voter, granted) {
             self.report_vote_reply(voter, granted);
             self.become_leader_if_elected();
@@ -162,18 +172,21 @@ impl Raft {
 
 // Figure 2: the first rule for leaders. The others are in `replication.rs`.
 impl Raft {
-    /// "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server; repeat during idle periods."
+    /// "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server; repeat during idle periods to
+    /// prevent election timeouts."
     fn become_leader(&mut self, why: Reason) {
-        // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0.
+        // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0 (`progress.rs`).
         let leader = Leader::new(self.peers(), self.log.last().index + 1, self.now);
         self.change_role(State::Leader(leader), why);
+        // The first heartbeat is sent now. Each tick of the timer calls `schedule_heartbeat` again.
         self.schedule_heartbeat();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
         // Extensions (`pre_vote.rs`, `divergence.rs`).
         self.arm_check_quorum(self.config.election_timeout.0);
         self.clear_divergence();
-        // A new leader appends a no-op, so the first heartbeat is not empty here. Committing it commits all earlier
-        // entries (§5.4.2, §8). Extension (`trust.rs`): an entry that registers disks can replace the no-op.
+        // Extension (`trust.rs`): the leader records the nodes' disk ids in its first entry, if they are not in the log
+        // yet. Otherwise that entry is a no-op. Committing it commits all earlier entries (§5.4.2, §8), so the first
+        // heartbeat carries it, and is not empty.
         let command = self.disks_to_register().unwrap_or(Command::Noop);
         self.append_internal_entry(command, Source::OpensTerm);
     }

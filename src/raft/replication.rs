@@ -1,8 +1,10 @@
 //! Log replication (§5.3, §5.4.2): the AppendEntries RPC, applying committed entries, and the rules for leaders.
 //!
-//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The state is in `state.rs`, and
-//! `self.config.rules` are the conditions in `rules.rs`. `report…` methods only print a log line. You can skip the
-//! calls that are marked "Extension": they are not in the paper.
+//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. Its state is in `state.rs`, and
+//! `self.config.rules` are the conditions in `rules.rs`. "Extension" marks what is not in the paper.
+//!
+//! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
+//! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
 
 use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};
@@ -13,7 +15,7 @@ use crate::types::{Command, Entry, EntryId, Index, NodeId, Token};
 
 // Figure 2: AppendEntries RPC, receiver implementation.
 impl Raft {
-    /// The reply is sent only after the entries are on disk.
+    /// `prev` is prevLogIndex and prevLogTerm. `round` is only repeated in the reply, for reads (`reads.rs`).
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
         let last_new_index = request.last_index();
@@ -27,15 +29,15 @@ impl Raft {
         }
         // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
         //    entry and all that follow it." Without a conflict nothing is deleted: the request may be a delayed one.
-        let existing = entries.iter().take_while(|entry| self.log.id(entry.id.index) == Some(entry.id)).count();
-        if let Some(new) = entries.get(existing)
+        let duplicates = entries.iter().take_while(|entry| self.log.id(entry.id.index) == Some(entry.id)).count();
+        if let Some(new) = entries.get(duplicates)
             && let Some(conflicting) = self.log.id(new.id.index)
         {
             self.report_truncated(conflicting, leader, new.id);
             self.ready.records.push(self.log.truncate(conflicting.index));
         }
         // 4. "Append any new entries not already in the log."
-        for entry in entries.drain(existing..) {
+        for entry in entries.drain(duplicates..) {
             self.append_entry(entry, Source::Leader(leader));
         }
         // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)."
@@ -78,14 +80,13 @@ impl Raft {
     ///
     /// The raft loop owns the state machine, and applies `ready.committed` before the next step.
     pub(super) fn apply_committed(&mut self) {
-        // After a restart, millions of entries may be due. The limit keeps each step short.
+        // After a restart, millions of entries may be due. A step applies at most `window.applied`, to stay short.
         let (first, last) = (self.last_applied + 1, self.commit_index().min(self.last_applied + self.window.applied));
         self.report_committed(last);
         if first > last {
             return;
         }
         for entry in self.log.range(first, last) {
-            // The token identifies the client request that waits for this entry.
             let token = match &mut self.state {
                 State::Leader(leader) => leader.take_pending_write(entry.id.index, entry.command.weight()),
                 _ => None,
@@ -94,15 +95,16 @@ impl Raft {
         }
         self.last_applied = last;
         self.ready.has_more_to_apply = last < self.commit_index();
-        // Extension (`trust.rs`).
+        // Extension (`trust.rs`): some entries record the nodes' disk ids.
         self.apply_disk_entries(first, last);
     }
 }
 
-// Figure 2: rules for leaders. `finish` in `mod.rs` calls `replicate` and `advance_commit_index` after every step.
+// Figure 2: rules for leaders. Each step ends with `advance_commit_index` and `replicate`: see `finish` in
+// `raft/mod.rs`.
 impl Raft {
-    /// Makes `replicate` send a heartbeat: "upon election", and "during idle periods to prevent election timeouts".
-    /// Unlike in the paper, the heartbeat timer also fires when the leader is not idle.
+    /// Makes `replicate` send a heartbeat. Called "upon election", and on each tick of the heartbeat timer. Unlike in
+    /// the paper, that timer also ticks when the leader is not idle.
     pub(super) fn schedule_heartbeat(&mut self) {
         if let State::Leader(leader) = &mut self.state {
             leader.heartbeat_due = true;
@@ -110,9 +112,12 @@ impl Raft {
     }
 
     /// "If command received from client: append entry to local log, respond after entry applied to state machine."
+    ///
+    /// `token` identifies the request. `apply_committed` returns it with the entry, and the raft loop then responds.
     pub(super) fn propose(&mut self, token: Token, command: Command) {
         let id = EntryId::new(self.log.last().index + 1, self.current_term());
         let State::Leader(leader) = &mut self.state else { return self.redirect_to_leader(token) };
+        // Extension (`leader.rs`): the number and size of uncommitted entries are limited.
         if !leader.add_pending_write(id.index, token, command.weight()) {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
@@ -135,7 +140,8 @@ impl Raft {
 
     /// "If last log index ≥ nextIndex for a follower: send AppendEntries RPC with log entries starting at nextIndex."
     ///
-    /// Each reachable follower gets at most one request per step. `Progress::next_append` builds it, if one is due.
+    /// Each reachable follower gets at most one request per step. `next_append` in `progress.rs` checks the condition,
+    /// and builds the request. Once the logs match, it advances nextIndex on sending, so that requests are pipelined.
     pub(super) fn replicate(&mut self) {
         let (term, leader_commit) = (self.current_term(), self.commit_index());
         // Extension (`commit_delay.rs`): under load, a new commit index is sent with the next entry.
@@ -144,14 +150,15 @@ impl Raft {
         let heartbeat = std::mem::take(&mut leader.heartbeat_due);
         // Extension (`reads.rs`): a read needs a new round of requests.
         let starts_round = leader.start_round_if_needed();
-        let urgency = SendOptions { heartbeat, sends_commit, starts_round, round: leader.round };
+        let options = SendOptions { heartbeat, sends_commit, starts_round, round: leader.round };
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {
                 progress.on_heartbeat();
                 heartbeat_sent_to.push(follower);
             }
-            if let Some(body) = progress.next_append(&self.log, leader_commit, urgency, self.window) {
+            if let Some(body) = progress.next_append(&self.log, leader_commit, options, self.window) {
+                // Unlike with `send`, this request leaves before the leader's own sync (thesis §10.2.1).
                 self.ready.early_messages.push((follower, Message { term, body }));
             }
         }
@@ -165,7 +172,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
         let old_match_index = progress.match_index;
-        // Replies can arrive out of order, so neither index decreases.
+        // Replies can arrive out of order, so an old one must not lower either index.
         progress.match_index = progress.match_index.max(index);
         progress.next_index = progress.next_index.max(progress.match_index + 1);
         progress.record_reply(self.now, round);
@@ -185,7 +192,7 @@ impl Raft {
         if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {
             return;
         }
-        // Extension (`damaged_follower.rs`): the follower rejects an entry that it has acknowledged.
+        // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, ask it once more first.
         if !self.confirm_rejection(follower, prev, round) {
             return;
         }

@@ -77,8 +77,8 @@ pub trait Rules: TrustRules {
 
     // Replication (§5.3).
 
-    /// The consistency check: "log contains an entry at prevLogIndex whose term matches prevLogTerm". `mine` is the
-    /// follower's entry at that index. If it matches, so do all earlier entries (Log Matching).
+    /// The consistency check of step 2: returns true if the follower has an entry at prevLogIndex with the term
+    /// prevLogTerm. `mine` is its entry at that index. The logs then have the same prefix up to there (Log Matching).
     fn keeps_prefix(&self, prev: EntryId, mine: Option<EntryId>) -> bool {
         mine == Some(prev)
     }
@@ -90,7 +90,7 @@ pub trait Rules: TrustRules {
     }
 
     /// Returns the hint in a rejection. If the follower has a conflicting entry at prevLogIndex, `first_of_term` is its
-    /// first entry of that term. Otherwise its log is too short, and ends at `last`.
+    /// first entry of that term. Otherwise its log is too short: it ends at `last`, and lacks the next index.
     fn conflict(&self, first_of_term: Option<EntryId>, last: Index) -> Conflict {
         first_of_term.map_or(Conflict::Lacks(last + 1), Conflict::Term)
     }
