@@ -1,5 +1,9 @@
-//! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The `facts!` table defines the text of each fact.
-//! The parser is strict, and accepts only lines that the formatter can produce.
+//! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The parser is strict, and accepts only lines that
+//! the formatter can produce.
+//!
+//! The *topic* is the event type, such as VOTE. A [`Fact`] is the payload of a line, and determines its topic and its
+//! text. The `facts!` table defines both, in the template syntax that template.rs describes. See [`Fact`] for the
+//! meaning of the fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;
@@ -23,11 +27,12 @@ struct Columns {
     role: Role,
 }
 
-/// Generates the formatter and the parser from a table with the topic and text of every fact except START.
+/// Generates the formatter and the parser from a table. Each row has a topic, a variant of [`Fact`], and the template
+/// of its text. START has no row, because it has optional parts.
 macro_rules! facts {
     ($($topic:literal $fact:ident $fields:tt = [$($piece:tt)+];)+) => {
         impl Fact {
-            /// Returns the name in the TOPIC column.
+            /// Returns the event type, as printed in the TOPIC column.
             pub fn topic(&self) -> &'static str {
                 #[allow(unreachable_patterns, reason = "some facts have several texts")]
                 match self {
@@ -148,7 +153,8 @@ impl Part for Vec<NodeId> {
     }
 }
 
-/// The entry that readmits a node, and its disk: `12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
+/// The log entry that readmits a node after it lost its data, and the node's new disk:
+/// `12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
 impl Part for (EntryId, DiskId) {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (by, disk) = self;
@@ -157,7 +163,8 @@ impl Part for (EntryId, DiskId) {
 
     fn take(text: &mut &str) -> Option<(EntryId, DiskId)> {
         take!(text (): by " with disk " disk ": its votes count from t" term " on");
-        // This term needs no check here: `Event::from_str` formats the event again and compares the lines.
+        // The parsed term is not checked here, because `Event::from_str` formats the event again and compares the
+        // lines.
         let _: Term = term;
         Some((by, disk))
     }
@@ -227,8 +234,8 @@ impl Fact {
         is_valid.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
     }
 
-    /// Returns `false` for a truncated SNAPSHOT line. Complete `made …` and `installed …` lines have their own
-    /// variants, and never parse as free text.
+    /// Returns `false` for a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
+    /// variant. If such a line was parsed as free text instead, part of it must be missing.
     fn is_complete(&self) -> bool {
         !matches!(self, Fact::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
     }

@@ -1,3 +1,7 @@
+//! Tests for formatting and parsing log lines.
+//!
+//! A `Fact` is the payload of a log line, and its `topic` is the event type, such as VOTE. A `Span` is a range of
+//! entries as a line shows it. `cases(n)` is the number of random test cases: `n`, times the variable `CASES` if set.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -8,7 +12,7 @@ use crate::text::random::Random;
 use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};
 
-/// At least one line for each row of `facts!`.
+/// Example lines. There is at least one for each line format, that is, for each row of the `facts!` table in line.rs.
 pub const SAMPLE: &str = r#"
 12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, empty log
 12:00:00.001 node_1 t2  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, log through 5@2 sum=1f3c09aa
@@ -101,7 +105,8 @@ fn lines_round_trip_and_are_canonical() {
     }
 }
 
-/// Rows are tried from top to bottom, so a row that accepts any text shadows the later rows of its topic.
+/// The parser tries the rows of the format table from top to bottom. A row that accepts any text would therefore shadow
+/// the later rows of the same event type.
 #[test]
 fn every_table_row_is_reachable() {
     let row = |line: &str| {
@@ -134,6 +139,7 @@ fn random_command(random: &mut Random) -> Command {
     };
     let count = if random.one_in(4) { 60 } else { 1 + random.below(4) };
     let values = (0..count).map(|_| text(random).into()).collect();
+    // `plain: false` selects the current string quoting, not that of the first release.
     let write = KeyWrite { kind, key: format!("k{}", text(random)).into(), values, plain: false };
     Command::Write { session: None, write: write.into() }
 }

@@ -1,14 +1,15 @@
 //! The mark at the end of a log line, such as `#14qztk`. It shows that the line is intact, which process printed it,
 //! and its position in that process's output.
 //!
-//! `14` is the line number since startup. The letters encode the sum of two checksums:
+//! `14` is the line number since startup. The letters are a base-24 number, the sum of two checksums:
 //!
 //! ```text
 //! letters = checksum(number, line) + checksum(1, START line)
 //! ```
 //!
-//! The START line has only its own checksum. A reader subtracts a line's checksum from its letters. The result is the
-//! same for all lines of a process, and identifies that process (see [`Life`]).
+//! The letters of the first line (START) encode only its own checksum. To verify a line, subtract its checksum from its
+//! letters. For an intact line, this leaves the checksum of the START line, which serves as the id of the process
+//! ([`Life`]).
 //!
 //! Whitespace is normalized outside of quoted strings, because web pages and email may collapse it.
 
@@ -17,13 +18,14 @@ use std::fmt;
 use crate::text::checksum::crc32;
 use crate::text::{Strings, number, push_number};
 
-/// Has no digits, because `#142abc` could be line 14 or line 142. Omits `l`, which looks like 1.
+/// The letters of a mark. Digits are excluded, because `#142abc` could then be line 14 or line 142. `l` and `o` are
+/// excluded, because they look like 1 and 0.
 const ALPHABET: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
 /// With four letters, about one in 330,000 modified lines has a valid mark by chance.
 const LETTER_COUNT: u32 = 4;
 const MODULUS: u32 = (ALPHABET.len() as u32).pow(LETTER_COUNT);
 
-/// Identifies one run of one node, from startup to exit.
+/// The id of one run of a node process, from startup to exit. It is the checksum of that run's START line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Life(u32);
 
@@ -31,12 +33,14 @@ pub struct Life(u32);
 pub struct Mark {
     /// The line number within the output of its process. START is line 1.
     pub number: u64,
+    /// The number that the four letters encode.
     letters: u32,
 }
 
 /// Generates the marks for the lines of one process, in order.
 #[derive(Debug, Default)]
 pub struct Marker {
+    /// The id of this run. It is zero until the first line is marked.
     life: Life,
     line_count: u64,
 }
@@ -67,7 +71,8 @@ impl Mark {
         Some((text.trim_end(), Mark { number, letters }))
     }
 
-    /// Returns the offset just after the first mark, which is the end of that line. Ignores `#` in quoted strings.
+    /// Returns the offset just after the first mark in `text`, where the first line ends. Ignores `#` in quoted
+    /// strings.
     pub fn end(text: &[u8]) -> Option<usize> {
         let mut strings = Strings::default();
         let mark_end = |at: usize| {
@@ -84,7 +89,7 @@ impl Mark {
         Mark::split(line).map_or(line, |(text, _)| text)
     }
 
-    /// Returns the run that printed the line. The result is meaningful only if the line is intact.
+    /// Returns the id of the run that printed the line. The result is meaningful only if the line is intact.
     pub fn life(self, line: &str) -> Life {
         let sum = checksum(self.number, line);
         match (self.letters + MODULUS - sum) % MODULUS {
@@ -124,7 +129,7 @@ fn checksum(number: u64, line: &str) -> u32 {
     crc32(0, &text) % MODULUS
 }
 
-/// Appends `words`, collapsing each run of whitespace to one space. The loop is branchless, as it runs for every line.
+/// Appends `text`, collapsing consecutive whitespace to one space. The loop is branchless, as it runs for every line.
 fn push_collapsed(out: &mut Vec<u8>, words: &str) {
     let start = out.len();
     match words.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {

@@ -1,4 +1,8 @@
 //! Typed events for a node's log output. Each event is printed as one line, and can be parsed from it.
+//!
+//! In this module, a *disk* is a node's data directory, which gets a random id when it is created. The leader
+//! *registers* each node's disk id in a log entry, so that the cluster notices if a node loses its data. Such a node
+//! may vote again only after another entry has *readmitted* it with its new disk.
 
 pub(crate) mod line;
 pub mod mark;
@@ -25,11 +29,13 @@ use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 /// One line of a node's log output. `term` and `role` are the values after the event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The time of day in UTC. A node's clock is set at startup and is monotonic. It is printed modulo 24 h.
+    /// The time of day in UTC, printed modulo 24 h. A node reads the wall clock once at startup, and then advances this
+    /// time monotonically.
     pub at: Duration,
     pub node: NodeId,
     pub term: Term,
     pub role: Role,
+    /// What happened.
     pub fact: Fact,
 }
 
@@ -38,7 +44,7 @@ pub struct Event {
 pub enum Source {
     /// The leader's own no-op entry at the start of its term.
     OpensTerm,
-    /// The leader's own entry that registers the disk of a node that connected during its term.
+    /// An entry with which the leader registers the disk of a node that connected during the leader's term.
     NamesDisks,
     Client,
     Leader(NodeId),
@@ -52,7 +58,14 @@ str_enum! {
     Offline "offline",
 }
 
-/// The content of an event. Each variant's comment shows its TOPIC column and an example of its text.
+/// The payload of an event: its type and its details. Each variant's comment shows the event type, as printed in the
+/// line, and an example of the details. These fields recur:
+///
+/// - `size`: the number of nodes in the cluster
+/// - `sum`: the running checksum of the replicated log, up to the last entry that the event refers to
+/// - `pre`: true for a pre-vote, false for a real vote
+/// - `why`: the reason for the event
+/// - `span`: a range of consecutive entries, with the text of the first and the last
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
     /// START `node_1 of 3, election timeout 6-10 s, heartbeat every 2 s`, followed by these optional parts:
@@ -84,7 +97,7 @@ pub enum Fact {
     Received { pre: bool, from: NodeId, votes: usize, size: u64 },
     /// VOTE `refused by node_2: 1 of 3 so far`; `pre-vote refused by node_2: 1 of 3 so far`
     Refused { pre: bool, by: NodeId, votes: usize, size: u64 },
-    /// VOTE `pre-vote asked again: no majority for 1.204 s`
+    /// VOTE `pre-vote asked again: no majority for 1.204 s` (the node starts another round of pre-votes)
     AskedAgain { why: Reason },
     /// HEARTBEAT `sent to node_2, node_3`
     HeartbeatSent { to: Vec<NodeId> },
@@ -95,14 +108,14 @@ pub enum Fact {
     /// - a long string: `2@1 "how it starts"… 65536 bytes sum=1f3c09aa from client`
     /// - several entries: `102@3..165@3 64 entries "first" … "last" sum=1f3c09aa from client`
     Append { span: Span, source: Source },
-    /// REPLICATED `2@1 on node_2: 2 of 3` · `102@3..165@3 on node_2: 2 of 3`
+    /// REPLICATED `2@1 on node_2: 2 of 3` · `102@3..165@3 on node_2: 2 of 3` (`copies` nodes now store the entries)
     Replicated { first: EntryId, last: EntryId, on: NodeId, copies: usize, size: u64 },
-    /// COMMIT `2@1 "SET 5"` · `1@1 no-op` · a span as in APPEND
+    /// COMMIT `2@1 "SET 5"` · `1@1 no-op` · several entries as in APPEND
     Commit { span: Span },
     /// TRUNCATE `5@2..7@2: leader node_1 has 5@3 there` · `5@2: …`
     Truncate { first: EntryId, last: EntryId, why: Reason },
     /// PEER `node_2 connected: 10.0.0.3:1234, disk 9f3a01c2d4e5f607` · `node_2 lost: closed by it` ·
-    /// `node_2 offline: 10.0.0.3:1234: connection refused` (the disk is shown only if it is trusted)
+    /// `node_2 offline: 10.0.0.3:1234: connection refused` (the peer's disk is shown only if this node accepts it)
     Peer { peer: NodeId, state: PeerState, why: Reason, disk: Option<DiskId> },
     /// CLIENT, free text: a response to a client other than "ok"
     Client { text: String },

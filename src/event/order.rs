@@ -1,4 +1,8 @@
-//! Merges the log lines of several processes by time, keeping each cause before its effects.
+//! Merges the log lines of several processes by time, keeping each cause before its effects. For example, a vote is
+//! granted before it is received, even if the clocks of the two nodes disagree.
+//!
+//! Each line is an [`Event`], and a [`Fact`] is its payload. [`shows`] returns the cause that a line reports, and
+//! [`needs`] returns the causes that must precede it. A *stream* is the sequence of one node's lines.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -25,7 +29,7 @@ pub enum Cause {
     Granted { pre: bool, by: NodeId, to: NodeId, term: Term },
     /// A denied vote or pre-vote.
     Denied { by: NodeId, to: NodeId },
-    /// The node has received a vote for this term. The flag is true for a pre-vote.
+    /// The node has received a vote for this term. The `bool` is true for a pre-vote.
     Elects(NodeId, Term, bool),
     /// This leader has sent a heartbeat.
     Beat(NodeId),
@@ -80,7 +84,7 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     Some(CauseRef { cause, entries })
 }
 
-/// Returns the causes that this event depends on. Other events report them.
+/// Returns the causes that must precede this event. Each is reported by another event (see [`shows`]).
 pub fn needs(event: &Event) -> Vec<CauseRef> {
     let (node, term) = (event.node, event.term);
     let bare = |cause| CauseRef { cause, entries: None };
@@ -115,14 +119,16 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     }
 }
 
-/// A line that reports a cause. `first..=last` is its range of entries. If it has no entries, both are its time in
-/// milliseconds.
+/// A line that reports a cause. The fields are ordered so that a sorted list can be searched by cause, then by `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CauseLine {
     cause: Cause,
+    /// The index of the last entry that the cause applies to. For a cause without entries, the line's time in ms.
     last: i128,
     stream: usize,
+    /// The index of the line within its stream.
     position: usize,
+    /// Like `last`, but for the first entry.
     first: i128,
 }
 
@@ -137,7 +143,7 @@ impl CauseLine {
 /// The lines of one process, or of consecutive runs of one node.
 struct Stream<'a> {
     lines: &'a [&'a Event],
-    /// The time of each line since the first midnight. Never decreases.
+    /// The time of each line, measured from the midnight before the first line. Never decreases.
     times: Vec<Duration>,
     /// The number of lines merged so far.
     merged: usize,
@@ -146,6 +152,7 @@ struct Stream<'a> {
 }
 
 impl Stream<'_> {
+    /// Returns the time of a line in milliseconds, corrected by the clock offset.
     fn time(&self, position: usize) -> Option<i128> {
         self.times.get(position).map(|at| millis(at) - self.clock_offset)
     }
@@ -154,8 +161,10 @@ impl Stream<'_> {
 /// Merges the streams by time, and returns the (stream, position) of each line in merged order.
 ///
 /// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
-/// the cause's stream is emitted up to the cause, and its clock is corrected by the difference from then on. Causes
-/// that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
+/// the clock of the cause's stream must be ahead. That stream is then emitted up to the cause, and the difference is
+/// subtracted from its later timestamps.
+///
+/// Causes that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
 fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut streams = build_streams(streams);
     let lines = |(stream_id, stream): (usize, &Stream)| {
@@ -172,7 +181,7 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
     let mut is_blocked = vec![false; streams.len()];
     while let Some(Reverse((_, first_id, position))) = heads.pop() {
-        // A stack of lines, each blocked by the stream of the line above it.
+        // A stack of lines. Each line waits for a cause in the stream of the line above it.
         let mut chain = vec![(first_id, position)];
         while let Some((mut stream_id, position)) = chain.pop() {
             is_blocked[stream_id] = false;
@@ -199,7 +208,7 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
 }
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
-/// order. Does nothing if `event` returns `None` for any line.
+/// order. Does nothing if `event_of` returns `None` for any line.
 pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
     let mut nodes: BTreeMap<NodeId, (Vec<&Event>, Vec<usize>)> = BTreeMap::new();
     for (index, line) in lines.iter().enumerate() {
@@ -223,8 +232,8 @@ fn blocking_cause<'a>(streams: &[Stream], causes: &'a [CauseLine], stream_id: us
         let lower_bound = |last: i128| causes.partition_point(|line| (line.cause, line.last) < (cause, last));
         let found = match entries.map(|entries| i128::from(*entries.end())) {
             Some(index) => causes.get(lower_bound(index)).filter(|line| line.first <= index),
-            // Use the latest matching cause up to now, or else the next one. Heartbeats and denials repeat, so never
-            // wait for a future one.
+            // Use the latest matching cause up to now. If there is none, use the first later one. Heartbeats and
+            // denials are an exception: they repeat, so a later one is probably not the cause of this line.
             None => match lower_bound(now + streams[causes.first()?.stream].clock_offset + 1) {
                 0 if matches!(cause, Cause::Beat(_) | Cause::Denied { .. }) => None,
                 after => causes.get(after.saturating_sub(1)),
@@ -261,8 +270,8 @@ fn millis(time: &Duration) -> i128 {
     time.as_millis() as i128
 }
 
-/// Adds whole days to the time of day `at`, so that it follows `previous`, the time of the preceding line. `is_start`
-/// is true for the first line of a process.
+/// Converts the time of day `at` to a time that continues across midnight, by adding whole days. `previous` is the
+/// converted time of the preceding line. `is_start` is true for the first line of a process.
 pub fn on_its_day(at: Duration, previous: Duration, is_start: bool) -> Duration {
     let earliest = previous.saturating_sub(if is_start { MAX_CLOCK_SETBACK } else { DAY / 2 });
     let days = earliest.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
@@ -275,8 +284,8 @@ pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, 
     (first, times.next_back().unwrap_or(first))
 }
 
-/// Returns the day on which each stream starts, counted from 0. Picks the day that puts the stream closest to the
-/// longest stream.
+/// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
+/// have no date, so this picks the day that puts a stream closest to the longest stream.
 pub fn days_later(spans: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
     let spans: Vec<_> = spans.collect();
     let longest = spans.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
@@ -324,7 +333,7 @@ mod tests {
         12:00:00.001 node_1 t1  LEADER    REPLICATED 1@1 on node_2: 2 of 3
         12:00:00.001 node_1 t1  LEADER    COMMIT     1@1 no-op
         12:00:02.001 node_1 t1  LEADER    HEARTBEAT  sent to node_2";
-    /// The follower is stream 0, the leader stream 1.
+    /// The expected stream of each merged line. The follower is stream 0, and the leader is stream 1.
     const ORDER: [usize; 18] = [1, 0, 1, 1, 1, 0, 0, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 0];
 
     /// Returns the stream of each merged line, and asserts that each stream keeps its own order.
@@ -399,7 +408,7 @@ mod tests {
         assert_eq!(merged(&[read(one), read(two)]), [(0, 0), (0, 1), (1, 0)]);
     }
 
-    /// The time must not depend on the size of the log indexes.
+    /// The running time must not depend on how large the entry indexes are.
     #[test]
     fn merge_takes_linear_time() {
         takes_linear_time(|size| {

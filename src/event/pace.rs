@@ -17,7 +17,8 @@ impl Pace {
         Pace { tokens: ENTRIES_PER_SECOND, last_refill: now }
     }
 
-    /// Consumes `count` tokens if available. Returns `false` if the entries must be logged as one span instead.
+    /// Returns whether `count` entries may be logged with one line each, and if so, consumes `count` tokens. Otherwise
+    /// the caller must summarize them in a single line.
     pub fn one_by_one(&mut self, now: Duration, count: u64) -> bool {
         let interval = Duration::from_secs(1) / ENTRIES_PER_SECOND as u32;
         let earned = (now.saturating_sub(self.last_refill).as_nanos() / interval.as_nanos()) as u64;

@@ -1,4 +1,6 @@
 //! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
+//!
+//! A [`Fact`] is the payload of a log line, and a [`Mark`] is the checksum tag at its end.
 
 use std::fmt::Write;
 
@@ -10,7 +12,7 @@ use crate::types::Role;
 pub const RESET: &str = "\x1b[0m";
 const DIM: &str = "\x1b[2m";
 
-/// Returns whether the environment disables colours, with `NO_COLOR` or `TERM=dumb`.
+/// Returns true if colours are unwanted, that is, if the environment has `NO_COLOR` or `TERM=dumb`.
 pub fn unwanted(env_var: impl Fn(&str) -> Option<String>) -> bool {
     env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
 }
@@ -25,7 +27,7 @@ pub fn of_role(role: Role) -> &'static str {
     }
 }
 
-/// Returns the style for lines with this fact, or `None` for the default style.
+/// Returns the colour code for lines with this payload, or `None` for the default style.
 pub fn of_fact(fact: &Fact) -> Option<&'static str> {
     match fact {
         Fact::Error { .. } => Some("\x1b[1;31m"),
@@ -44,6 +46,7 @@ pub fn push_line(out: &mut String, event: &Event, line: &str) {
     push_parts(out, event, line, mark);
 }
 
+/// Like [`push_line`], but for a line whose mark is passed separately.
 pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
     let codes = [of_role(event.role), of_fact(&event.fact).unwrap_or_default()];
     out.extend(codes);

@@ -8,11 +8,14 @@ use crate::types::{EntryId, NodeId, Term};
 
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
 /// its text. The texts never quote error messages of the operating system, which differ between machines.
+///
+/// In the fields, `quiet` is the time since the last message, and `size` is the number of nodes in the cluster. A
+/// *disk* is a node's data directory. Its id is recorded in the replicated log, so that a loss of data is noticed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// `no heartbeat for 7.411 s`
     NoHeartbeat { quiet: Duration },
-    /// `no majority for 1.204 s`
+    /// `no majority for 1.204 s`. `since` is the time elapsed in this round of votes or pre-votes.
     NoMajority { since: Duration },
     /// `2 of 3 would vote for it`
     PreVotes { votes: usize, size: u64 },
@@ -24,7 +27,7 @@ pub enum Reason {
     Leads { leader: NodeId, term: Term },
     /// `node_2 is at t3`. A follower that received a vote request adds `; my own timer had 1.304 s left`.
     IsAt { node: NodeId, term: Term, timer_left: Option<Duration> },
-    /// `t2 is over, this is t3`
+    /// `t2 is over, this is t3`. `asked` is the term of the request.
     TermIsOver { asked: Term, current: Term },
     /// `leader node_1 was heard 1.204 s ago`
     HeardLeader { leader: NodeId, quiet: Duration },
@@ -32,13 +35,14 @@ pub enum Reason {
     Voted { candidate: NodeId },
     /// `already voted for node_3 (itself)`
     VotedForItself { node: NodeId },
-    /// `its log ends at 3@1, mine at 5@2`
+    /// `its log ends at 3@1, mine at 5@2`. `its` is the candidate's last entry, and `mine` is the voter's.
     ShorterLog { its: EntryId, mine: EntryId },
-    /// `this node's disk is not the one that the log names`
+    /// `this node's disk is not the one that the log names`. The log records a different disk id for this node.
     OtherDisk,
-    /// `this node's disk is new, node_2 knows another one`
+    /// `this node's disk is new, node_2 knows another one`. That peer remembers an earlier disk of this node.
     NewDisk { peer: NodeId },
-    /// `this node came back in t4 with a new disk, it votes in later terms only`
+    /// `this node came back in t4 with a new disk, it votes in later terms only`. The node has lost its record of the
+    /// votes that it cast up to that term.
     CameBack { term: Term },
     /// `leader node_1 has 5@3 there`
     LeaderHas { leader: NodeId, entry: EntryId },
@@ -46,11 +50,11 @@ pub enum Reason {
     Refused { at: Address },
     /// `node_3:1234: its name does not resolve`
     NoSuchName { at: Address },
-    /// `closed by it`
+    /// `closed by it`. The peer closed the connection.
     Closed,
     /// `connection reset by peer`
     Reset,
-    /// `it has connected again`
+    /// `it has connected again`. The peer opened a new connection.
     ConnectedAgain,
     /// Any other text, including that of a truncated line. No code interprets it.
     Other(String),
@@ -72,7 +76,8 @@ impl Part for Address {
     }
 }
 
-/// Generates the formatter and the parser from a table with the text of every reason except `Other`.
+/// Generates the formatter and the parser from a table. Each row has a variant and the template of its text (see
+/// template.rs for the syntax). `Other` has no row.
 macro_rules! reasons {
     ($($reason:ident $fields:tt = [$($piece:tt)+];)+) => {
         impl fmt::Display for Reason {

@@ -41,7 +41,7 @@ impl ErrorState {
     }
 }
 
-/// A rate limiter for error messages ("complaints"). Each error has a key that identifies its source and subject.
+/// A rate limiter for error messages. The caller gives each error a key, and errors with the same key count as repeats.
 #[derive(Clone, Debug, Default)]
 pub struct Complaints {
     tracked: BTreeMap<String, ErrorState>,

@@ -1,4 +1,4 @@
-//! The settings in a START line, as typed values for the checkers and as text for people.
+//! The settings that a node prints in its first log line (START). They are typed, so that tools can check a saved run.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +12,7 @@ pub enum StartSettings {
 }
 
 impl StartSettings {
-    /// Returns the minimum election timeout and the heartbeat interval.
+    /// Returns the minimum election timeout and the heartbeat interval, or `None` for unrecognized text.
     pub fn times(&self) -> Option<(Duration, Duration)> {
         match self {
             StartSettings::Known { election_timeout, heartbeat_interval, .. } => {

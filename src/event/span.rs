@@ -1,4 +1,4 @@
-//! How a log line shows one entry, or a range of consecutive entries.
+//! Formats and parses spans. A *span* is one entry or a range of consecutive entries, as a log line shows it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,15 +15,15 @@ const PREFIX_CHARS: usize = 64;
 /// The text of an entry, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryText {
-    /// A no-op, or an entry that registers disks. The disks are not shown.
+    /// A no-op, or an entry that records the ids of the nodes' disks (`Command::Names`). The ids are not shown.
     Noop,
     /// A complete string.
     Text(Arc<str>),
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
-    /// Any other command, as formatted by [`Command::words`](crate::types::Command::words).
+    /// The full text of any other command, such as `put "a" "cat"`. See [`Command::words`].
     Words(String),
-    /// A key write that is too long to show: its kind, its key, the number of values, and the total size.
+    /// A write to the key/value store that is too long to show: its kind, key, number of values, and total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
 }
 
@@ -32,11 +32,12 @@ pub enum EntryText {
 pub struct Span {
     pub first: EntryId,
     pub last: EntryId,
-    /// The texts of the first and the last entry.
+    /// The text of the first entry.
     pub opening: EntryText,
+    /// The text of the last entry.
     pub closing: EntryText,
-    /// The running checksum of the log up to `last` ([`crate::types::sum`]). `None` if the line shows everything in
-    /// full.
+    /// The running checksum of the replicated log up to `last` ([`crate::types::sum`]). `None` if the span is a single
+    /// entry that is shown in full.
     pub sum: Option<u32>,
 }
 
@@ -61,12 +62,13 @@ impl EntryText {
 }
 
 impl Span {
+    /// Returns the number of entries.
     pub fn count(&self) -> Index {
         self.last.index - self.first.index + 1
     }
 
-    /// Creates the span from `first` to `last`. `sum` is the running checksum of the log up to `last`. It is omitted if
-    /// the span is a single entry that is shown in full.
+    /// Creates the span from `first` to `last`. `checksum` is the running checksum of the replicated log up to `last`.
+    /// It is dropped if the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, sum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
         let is_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });

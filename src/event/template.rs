@@ -1,12 +1,16 @@
-//! Templates for log text. A table defines each text once, and macros generate its formatter and its parser:
+//! Templates for the text of log lines. A table defines each text once, and macros generate its formatter and parser:
 //!
 //! ```text
 //! Leads { leader, term } = [leader " leads t" term];
 //! ```
 //!
-//! Each element of a template is a string literal, a field, or a pair of fields that is formatted as a unit, such as
-//! `(first last)`. An element can also refer to a column of the log line. `[term]` repeats the column in the text, and
-//! the parser checks that the two match. `{term}` prints nothing, and the parser copies the value from the column.
+//! Each element of a template is one of these:
+//!
+//! - a string literal
+//! - a field, such as `leader`
+//! - a pair of fields that is formatted as a unit, such as `(first last)`
+//! - `[term]`: repeats one of the line's leading columns (node, term or role). The parser checks that the two match.
+//! - `{term}`: prints nothing. The parser copies the field's value from that column.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,7 +20,7 @@ use crate::text::{Tokens, hex, is_hidden, number, plain, unplain};
 use crate::types::field::{checksum, node_id, real_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
-/// A self-delimiting value that can appear in a template.
+/// A value that can appear in a template. Its parser must recognize where the value ends.
 pub(super) trait Part: Sized {
     /// Formats the value.
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
@@ -24,7 +28,7 @@ pub(super) trait Part: Sized {
     fn take(text: &mut &str) -> Option<Self>;
 }
 
-/// Formats the elements of a template. `columns` holds the columns of the log line.
+/// Formats the elements of a template. `$columns` holds the line's leading columns, or is `()` if none is needed.
 macro_rules! put {
     ($f:ident $columns:tt: $($piece:tt)+) => {
         $(put!(@ $f $columns $piece);)+
@@ -87,7 +91,7 @@ fn word<'a>(text: &mut &'a str) -> &'a str {
     word
 }
 
-/// Consumes a quoted string. Rejects unescaped hidden characters, because a node always escapes them.
+/// Consumes a quoted string. Rejects unescaped control and invisible characters, because a node always escapes them.
 pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     let mut tokens = Tokens::new(text);
     let string = tokens.string("the text").ok()?;
@@ -123,7 +127,7 @@ pub(super) use {parts, put, take};
 parts! {
     u64: "{}" |text| number(word(text));
     usize: "{}" |text| usize::try_from(number(word(text))?).ok();
-    // A log checksum.
+    // The only `u32` in templates is the checksum of the replicated log.
     u32: "{:08x}" |text| checksum(word(text));
     NodeId: "{}" |text| node_id(word(text));
     EntryId: "{}" |text| real_id(word(text));
@@ -131,7 +135,8 @@ parts! {
     Role: "{}" |text| one_of(text, &Role::ALL, Role::name);
 }
 
-/// A count of nodes, `2 of 3`. The size is limited to [`MAX_CLUSTER_SIZE`], because other code loops up to it.
+/// A number of nodes and the cluster size: `2 of 3`. The parser rejects sizes above [`MAX_CLUSTER_SIZE`], because
+/// callers loop over all nodes, and a huge size would stall them.
 impl Part for (usize, u64) {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.0, self.1)
@@ -158,7 +163,7 @@ impl Part for Duration {
     }
 }
 
-/// Free text up to the end of the line.
+/// Free text up to the end of the line. `plain` escapes it without adding quotes, and `unplain` unescapes it.
 impl Part for String {
     fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&plain(self))

@@ -1,4 +1,4 @@
-//! Formats the log lines that a node prints, including their marks and colours.
+//! Formats the log lines that a node prints, including their colours and marks (the checksum tags at their ends).
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use crate::types::{Role, Term};
 pub(crate) struct LineWriter {
     colors: bool,
     marker: Marker,
-    /// The column values of the previous line, and their formatted text.
+    /// A cache of the previous line's columns: their values (time in ms, term, role, event type), and their text.
     columns: (Option<(u128, Term, Role, &'static str)>, String),
     line: String,
 }

@@ -1,10 +1,10 @@
 //! Command-line flag parsing, shared by `node` and `client`.
 
-/// The name of a flag, and the placeholder for its value if it takes one.
+/// The name of a flag, and the placeholder for its value if it takes one: `("--id", Some("N"))`.
 pub type Flag = (&'static str, Option<&'static str>);
 
-/// Parses `--flag value`, `--flag=value`, or a flag without a value, and returns the name and the value. `next`
-/// consumes the next argument, and `unknown_error` formats the error for an unknown flag.
+/// Parses `--flag value`, `--flag=value`, or a flag without a value, and returns the name and the value.
+/// `next_argument` consumes the next argument, and `unknown_error` formats the error for an unknown flag.
 pub fn read(
     mut known: impl Iterator<Item = Flag>,
     argument: &str,

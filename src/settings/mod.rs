@@ -2,7 +2,7 @@
 //!
 //! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
 //! to [`Settings`], and set that field in `validate`. Each error is one line that states the flag or variable, the
-//! given value, and the allowed values.
+//! given value, and the allowed values. The helper `shown` quotes and truncates the given value for these errors.
 
 pub mod cluster;
 pub mod flags;
@@ -18,8 +18,8 @@ use crate::settings::cluster::{Cluster, check_address, shown};
 use crate::text::{number, str_enum};
 use crate::types::NodeId;
 
-/// The allowed election timeouts, in milliseconds. With shorter ones, threads would not wake up in time. Longer ones
-/// have no practical use.
+/// The allowed election timeouts, in milliseconds. Below the minimum, ordinary scheduling delays would cause timeouts.
+/// Values above the maximum have no practical use.
 pub const ELECTION_TIMEOUT_LIMITS_MS: RangeInclusive<u64> = 50..=600_000;
 pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
 /// The allowed values for the log size that triggers a snapshot, in bytes.
@@ -56,23 +56,27 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     /// Enables pre-vote (thesis §9.6). If false, the node uses the paper's basic protocol.
     pub pre_vote: bool,
-    /// The log is compacted when its size on disk exceeds both this many bytes and twice the last snapshot (§7).
+    /// The replicated log is compacted when its size on disk exceeds both this many bytes and twice the size of the
+    /// last snapshot (§7).
     pub snapshot_log_bytes: u64,
     pub color: Color,
     /// Allows clients to inject faults (`wire::fault`).
     pub faults: bool,
-    /// Exit when standard input is closed. For programs that spawn nodes.
+    /// Makes the node exit when its standard input is closed. A program that spawns nodes uses this, so that they do
+    /// not outlive it.
     pub stop_with_stdin: bool,
 }
 
-/// The action that the command line requests.
+/// The result of parsing the command line: the action that the user wants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
+    /// Run a node with these settings.
     Run(Box<Settings>),
     /// Print this text and exit with code 0 (`--help`, `--version`).
     Print(String),
 }
 
+/// One row of the `SETTINGS` table.
 struct Setting {
     flag: &'static str,
     variable: &'static str,
@@ -120,8 +124,9 @@ const SETTINGS: [Setting; 11] = [
 const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 
 /// Parses the command line (without the program name) and the environment. An empty variable counts as unset, because
-/// Compose passes missing variables as empty. On an error, the caller prints the one-line message and exits with code
-/// 2.
+/// Compose passes missing variables as empty.
+///
+/// An error is a one-line message. The caller prints it, and exits with code 2.
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
     let mut given = BTreeMap::new();
     let mut stop_with_stdin = false;
@@ -198,8 +203,9 @@ impl RawValues {
     }
 }
 
-/// Resolves the colour setting. `NO_COLOR` and `TERM=dumb` override `COLOR`, which a Compose file may set for all
-/// nodes. The `--color` flag overrides all of them.
+/// Resolves the colour setting. `no_color` is true if the environment has `NO_COLOR` or `TERM=dumb`. These override the
+/// variable `COLOR`, because a Compose file may set `COLOR` for all nodes. Only the flag `--color=always` overrides
+/// them in turn.
 fn color(values: &RawValues, no_color: bool) -> Result<Color, String> {
     let color = values.parse("--color", Color::read)?;
     let is_forced = color == Color::Always && values.name("--color") == "--color";
@@ -269,7 +275,7 @@ fn election_timeout(value: &str) -> Result<(u64, u64), String> {
     let limits = ELECTION_TIMEOUT_LIMITS_MS;
     let bound = |text: &str| number(text).filter(|number| limits.contains(number));
     let bounds = value.split_once('-').and_then(|(low, high)| Some((bound(low)?, bound(high)?)));
-    // Equal bounds would make every election a split vote (§5.2).
+    // With equal bounds, all nodes would time out together, and every election would be a split vote (§5.2).
     bounds.filter(|(low, high)| low < high).ok_or_else(|| {
         let (min, max) = (limits.start(), limits.end());
         format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", shown(value))
@@ -292,7 +298,7 @@ pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Res
 }
 
 impl Settings {
-    /// Returns the settings that the START line shows.
+    /// Returns the subset of the settings that a node prints in its first log line (START).
     pub fn shown(&self) -> StartSettings {
         StartSettings::Known {
             election_timeout: self.election_timeout,

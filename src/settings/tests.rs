@@ -1,3 +1,8 @@
+//! Tests for parsing a node's command line and environment.
+//!
+//! `read` returns a `Wanted`, the action that the command line requests: run a node, or print a text. `Settings::shown`
+//! returns the settings that a node prints at startup. The setting `stop_with_stdin` makes a node exit when its
+//! standard input is closed.
 use super::*;
 
 fn read_with(args: &[&str], environment: &[(&str, &str)]) -> Result<Wanted, String> {

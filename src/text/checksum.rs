@@ -11,7 +11,7 @@
 /// 0x04C11DB7 with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 const LANES: usize = 4;
-/// The number of eight-byte blocks per lane.
+/// The number of eight-byte blocks that each lane processes before the lanes are combined.
 const BLOCKS_PER_LANE: usize = 32;
 
 /// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
@@ -45,7 +45,8 @@ const fn tables() -> [[u32; 256]; 8] {
     tables
 }
 
-/// Builds [`SHIFT`]. The raw CRC is linear, so each entry is the XOR of the entries for its single bits.
+/// Builds [`SHIFT`]. Without the initial and final XOR, the CRC is linear. The entry for a byte is therefore the XOR of
+/// the entries for its set bits.
 const fn build_shift_tables() -> [[u32; 256]; 4] {
     let bytes = tables()[0];
     let mut shift = [[0; 256]; 4];
@@ -76,7 +77,8 @@ pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
     let (blocks, rest) = bytes.as_chunks::<8>();
     let (groups, _) = blocks.as_chunks::<BLOCKS_PER_LANE>().0.as_chunks::<LANES>();
     for group in groups {
-        // Unrolled, because with several codegen units an iterator over the lanes costs one call per block.
+        // The lanes are unrolled by hand. In a build with several codegen units, an iterator over them is not inlined,
+        // and costs one call per block.
         let [first, second, third, fourth] = group;
         let [mut a, mut b, mut c, mut d] = [crc, 0, 0, 0];
         for at in 0..BLOCKS_PER_LANE {

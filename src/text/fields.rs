@@ -28,13 +28,14 @@ impl<'a> Fields<'a> {
         words.find_map(|word| word.strip_prefix(name))
     }
 
-    /// Parses an optional field, which some released versions lack. Returns `None` if it is absent.
+    /// Parses an optional field, such as one that older versions do not send. Returns `None` if it is absent.
     pub fn find<T: Word>(&self, name: &str) -> Result<Option<T>, TextError> {
         let Some(value) = self.value(name) else { return Ok(None) };
+        // `T::LIKE` describes the expected format.
         T::read(value).map(Some).ok_or_else(|| self.tokens.expected(name, T::LIKE, value))
     }
 
-    /// Parses a required field, which every released version sends.
+    /// Parses a required field. Use this only for fields that every released version sends.
     pub fn read<T: Word>(&self, name: &str) -> Result<T, TextError> {
         self.find(name)?.ok_or_else(|| self.tokens.error(format_args!("expected {name}, found nothing")))
     }

@@ -1,12 +1,14 @@
-//! The `lines!` macro, which generates an enum's encoder and parser from a table with one row per kind of line:
+//! The `lines!` macro, which generates an enum's encoder and parser from a table. The table has one row per kind of
+//! line. Here are two rows, each with an example of its line:
 //!
 //! ```text
 //! "truncate" Truncate { from } = ["from=" from];                 the line truncate from=5
 //! "ok watching" Watching { node, past } = ["" node PAST past];   the line ok watching node_1 past=5
 //! ```
 //!
-//! A row starts with the line's keywords. The brackets list the fields, each preceded by its label in the line. A field
-//! is encoded according to its type, unless a [`Form`] such as `PAST` is given instead of the label.
+//! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by
+//! its label in the line (`""` for none). A field is encoded according to its type. To override that, replace the label
+//! with a constant of type [`Form`], a custom codec. `PAST` above is such a constant.
 
 use super::error::TextError;
 use super::fields::Fields;
@@ -17,6 +19,7 @@ use super::value::Word;
 pub trait Field: Sized {
     /// Appends a space, `name`, and the value.
     fn push_field(&self, name: &str, out: &mut String);
+    /// Consumes and parses the field with the label `name`.
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<Self, TextError>;
 }
 
@@ -35,10 +38,11 @@ impl<T: Word> Field for T {
     }
 }
 
-/// A custom encoder and parser for one field.
+/// A custom codec for one field.
 pub struct Form<T> {
     /// Appends a space and the field.
     pub push: fn(&T, &mut String),
+    /// Consumes and parses the field.
     pub take: fn(&mut Tokens) -> Result<T, TextError>,
 }
 
@@ -59,6 +63,7 @@ macro_rules! lines {
                 kinds
             }
 
+            /// Returns the keywords that start this value's line.
             fn first_words(&self) -> &'static str {
                 match self {
                     $($type::$variant $fields $(if $guard)? => $words,)+
@@ -74,9 +79,11 @@ macro_rules! lines {
                 }
             }
 
-            /// Parses the fields of a line whose first word was `word`. The caller checks for trailing input.
+            /// Parses the rest of a line whose first word, `word`, is already consumed. The caller checks for trailing
+            /// input.
             fn take_fields(word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
-                // If no row matches, report the error of the row that got furthest, as the most likely intended one.
+                // If no row matches, report the error of the row that parsed the most input. The sender most likely
+                // meant that row.
                 let (mut least, mut wrong) = (usize::MAX, None);
                 $(if let Some(mut line) = tokens.after_words(word, $words) {
                     let mut read = || {

@@ -5,7 +5,7 @@
 //! value.
 //!
 //! There are two exceptions, for compatibility between versions. Responses to clients may have extra or missing
-//! [`Fields`], and strings may contain unescaped hidden characters.
+//! [`Fields`], and strings may contain invisible characters that the encoder would escape.
 
 pub mod checksum;
 mod error;

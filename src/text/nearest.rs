@@ -2,7 +2,7 @@
 
 /// Returns the candidate that is most similar to `word`, or `None` if none is close enough.
 pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    // Allow one edit per three letters, or a prefix of a candidate.
+    // A candidate is close enough if it needs at most one edit per three letters, or if it starts with `word`.
     let max_distance = word.len().div_ceil(3);
     let similar = candidates
         .filter(|name| (word.len() >= 2 && name.starts_with(word)) || edit_distance(word, name) <= max_distance);

@@ -28,8 +28,9 @@ impl Random {
         Random { state: std::array::from_fn(|_| split_mix(&mut seed)) }
     }
 
-    /// Creates a generator seeded by the operating system. The only source of entropy in std is the key of its hash
-    /// maps. Each thread draws that key once and then increments it, so the process id and the time are mixed in.
+    /// Creates a generator seeded by the operating system. The only source of entropy in std is the random key of its
+    /// hash maps. A thread draws that key only once, and increments it for each later use. To add variation, the
+    /// process id and the time are mixed in.
     pub fn from_os() -> Random {
         let mut hasher = RandomState::new().build_hasher();
         hasher.write_u32(std::process::id());
@@ -54,8 +55,8 @@ impl Random {
 
     /// Returns a uniformly distributed number in `0..n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        // Use the high half of the product. Reject the few low halves that would bias the result (D. Lemire, "Fast
-        // Random Integer Generation in an Interval", 2019).
+        // Multiply a random 64-bit number by `n`, and return the high 64 bits. A few values of the low 64 bits would
+        // bias the result, so draw again for those (D. Lemire, "Fast Random Integer Generation in an Interval", 2019).
         let mut product = u128::from(self.next_u64()) * u128::from(n);
         if (product as u64) < n {
             let threshold = n.wrapping_neg() % n;

@@ -1,6 +1,7 @@
 //! Fast byte search. Scans 32 bytes at a time, in a loop that the compiler vectorizes.
 //!
-//! Measured on 64 KiB: 6.6 GB/s, against 1.3 GB/s byte by byte, and 0.6 GB/s with `bool` and `matches!`, which branch.
+//! Measured on 64 KiB: 6.6 GB/s. A byte-by-byte search reaches 1.3 GB/s. A predicate that uses `matches!` and returns
+//! `bool` reaches only 0.6 GB/s, because it compiles to branches.
 
 const CHUNK_BYTES: usize = 32;
 

@@ -1,5 +1,7 @@
 //! Test helpers for the two properties of every line format: the parser accepts everything that the encoder produces,
 //! and rejects all non-canonical spellings.
+//!
+//! `cases(n)` is the number of random test cases: `n`, times the environment variable `CASES` if it is set.
 
 use super::random::Random;
 use super::{Strings, is_hidden, quote};
@@ -19,8 +21,11 @@ pub fn random_text(random: &mut Random) -> String {
         .collect()
 }
 
-/// Asserts that each line round-trips, also with longer strings, and with other numbers if the parser accepts them.
-/// `reencode` parses a line and encodes it again, or returns `None` if the line is rejected.
+/// Asserts that each line round-trips, that is, `reencode` returns it unchanged. `reencode` parses a line and encodes
+/// it again, or returns `None` if the line is rejected.
+///
+/// Also tests random variations. A line with longer strings must round-trip. A line with a different number must either
+/// round-trip or be rejected.
 #[track_caller]
 pub fn assert_round_trip(lines: &[&str], reencode: impl Fn(&str) -> Option<String>) {
     let mut random = Random::from_seed(1);
@@ -47,7 +52,8 @@ pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String
             _ => corrupt(&mut corrupted, &mut random),
         }
         let Ok(corrupted) = String::from_utf8(corrupted) else { continue };
-        // The parser accepts unescaped hidden characters, but the encoder escapes them.
+        // Skip lines with invisible characters. The parser accepts them unescaped, but the encoder escapes them, so
+        // these lines do not round-trip.
         if corrupted.contains(|c: char| is_hidden(c) && !c.is_control()) {
             continue;
         }

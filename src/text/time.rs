@@ -5,7 +5,8 @@ use std::time::Duration;
 pub struct TimeOfDay(pub Duration);
 
 impl TimeOfDay {
-    /// Parses a time of day without validating the ranges. The caller must format the result and compare it to `text`.
+    /// Parses a time of day leniently: `25:61:00.000` is accepted. To reject such input, the caller must format the
+    /// result and compare it to `text`.
     pub fn read(text: &str) -> Option<TimeOfDay> {
         let digits = |range: std::ops::Range<usize>| text.get(range)?.parse::<u64>().ok();
         let seconds = (digits(0..2)? * 60 + digits(3..5)?) * 60 + digits(6..8)?;
@@ -20,7 +21,7 @@ impl fmt::Display for TimeOfDay {
     }
 }
 
-/// Formats a duration for people: `0.4 s`, `46 s`, `2 min 5 s`, `3 h 20 min`.
+/// Formats a duration in a human-readable form: `0.4 s`, `46 s`, `2 min 5 s`, `3 h 20 min`.
 pub fn lasting(duration: Duration) -> String {
     match (duration.as_millis() + 500) / 1000 {
         0..10 => format!("{:.1} s", duration.as_secs_f64()),

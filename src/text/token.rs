@@ -1,5 +1,8 @@
 //! A strict tokenizer for one line. Tokens are separated by exactly one space, numbers must be in canonical form, and
 //! no input is skipped.
+//!
+//! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word, and
+//! its constant `LIKE` describes the expected format.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -10,7 +13,7 @@ use super::search::find;
 use super::value::{Word, values};
 
 /// The largest number in any format, and thus the largest term, index and sequence number: 2^53 - 1. Every JSON parser
-/// represents it exactly. No run reaches it, and it is far from overflowing a `u64`.
+/// represents it exactly. No real cluster counts this high, and adding to it is far from overflowing a `u64`.
 pub const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 /// Parses a decimal number up to [`MAX_NUMBER`]. Rejects signs and leading zeros.
@@ -51,6 +54,7 @@ values! {
         |word| if word == "yes" { Some(true) } else { (word == "no").then_some(false) };
 }
 
+// The description of `u64` above spells out this number.
 const _: () = assert!(MAX_NUMBER == 9_007_199_254_740_991);
 
 /// Parses exactly `digits` lowercase hexadecimal digits. `digits` must be at most 16.
@@ -95,12 +99,13 @@ impl<'a> Tokens<'a> {
         self.unordered_fields = Some(self.rest);
     }
 
-    /// Returns a cursor over the unordered fields, or `None` unless [`Tokens::fields_by_name`] was called.
+    /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::fields_by_name`] has not
+    /// been called.
     pub fn named_fields(&self) -> Option<Tokens<'a>> {
         self.unordered_fields.map(|rest| Tokens { rest, ..self.clone() })
     }
 
-    /// Sets the context for error messages, such as `append-entries`.
+    /// Sets the context that prefixes error messages. It is usually the message type, such as `append-entries`.
     pub fn about(&mut self, name: &'a str) {
         self.about = name;
     }
@@ -117,13 +122,14 @@ impl<'a> Tokens<'a> {
         self.error(format_args!("{name}expected {expected}, found {}", shorten(found)))
     }
 
-    /// Like [`Tokens::expected`], but without a token name.
+    /// Creates an "expected …, found …" error like [`Tokens::expected`], but without a token name.
     pub fn wanted(&self, expected: impl Display, found: &str) -> TextError {
         self.error(format_args!("expected {expected}, found {}", shorten(found)))
     }
 
-    /// Creates an error for a word that is not one of `kinds`.
+    /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
     pub fn unknown(&self, kinds: &[&str], word: &str) -> TextError {
+        // Omit the context if it is the unknown word itself.
         let about = if self.about == word { "" } else { self.about };
         Tokens { about, ..self.clone() }.wanted(one_of(kinds), word)
     }
@@ -166,14 +172,15 @@ impl<'a> Tokens<'a> {
         if found == word { Ok(()) } else { Err(self.expected("the line", format_args!("\"{word}\""), found)) }
     }
 
-    /// Consumes the keyword that identifies the kind of line. If there is none, returns the rest of the line for use in
-    /// an error.
+    /// Consumes and returns the keyword that identifies the kind of line. If there is no word, returns the rest of the
+    /// line instead, so that the caller can quote it in an error.
     pub fn kind(&mut self) -> &'a str {
         let rest = self.rest;
         self.word("").unwrap_or(rest)
     }
 
-    /// Returns a cursor positioned after `words`, if the line starts with them. The word `first` is already consumed.
+    /// Returns a cursor positioned after the space-separated `keywords`, or `None` if the line does not start with
+    /// them. The caller has already consumed the line's first word, and passes it as `first`.
     pub fn after_words(&self, first: &str, words: &str) -> Option<Tokens<'a>> {
         let rest = words.strip_prefix(first)?;
         let mut line = self.clone();
@@ -206,7 +213,7 @@ impl<'a> Tokens<'a> {
         self.read_word(name, T::LIKE, T::read)
     }
 
-    /// Consumes a word and parses it with `read`. `expected` describes the valid values in errors.
+    /// Consumes a word and parses it with `parse`. `expected` describes the valid values in errors.
     pub fn read_word<T>(
         &mut self,
         name: &str,

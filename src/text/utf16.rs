@@ -1,4 +1,6 @@
 //! Converts UTF-16 input to UTF-8. Windows PowerShell writes UTF-16 when output is redirected to a file with `>`.
+//!
+//! [`Utf8`] is the converting reader, named after its output. [`in_utf8`] applies it only if the input is UTF-16.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
@@ -29,15 +31,18 @@ pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     }
 }
 
-/// A reader that converts UTF-16 to UTF-8. An incomplete character becomes an invalid byte, so the consumer detects it.
+/// An adapter that reads UTF-16 from `R`, and yields UTF-8. An incomplete character is converted to a byte that is
+/// invalid in UTF-8, so that the caller notices the damage.
 pub struct Utf8<R> {
     input: R,
     order: ByteOrder,
     /// Input that cannot be decoded yet: an incomplete code unit or surrogate pair.
     bytes: Vec<u8>,
+    /// UTF-8 output that the caller has not read yet.
     text: VecDeque<u8>,
 }
 
+/// A byte that never occurs in valid UTF-8.
 const INVALID_BYTE: u8 = 0xff;
 
 impl<R: BufRead> Utf8<R> {

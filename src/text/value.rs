@@ -1,10 +1,12 @@
-//! Values that are encoded as a single word, the same way in every kind of line.
+//! Values that are encoded as a single word, that is, without spaces. Examples are numbers and node ids.
 
-/// A value that is encoded as a single word.
+/// A value that is encoded as a single word, the same way in the network protocol and on disk.
 pub trait Word: Sized {
-    /// Describes the expected format, for error messages.
+    /// What a valid word looks like, such as "yes or no". Error messages print it after "expected".
     const LIKE: &'static str;
+    /// Appends the encoded value to `out`.
     fn push_value(&self, out: &mut String);
+    /// Parses a word. Returns `None` if it is invalid.
     fn read(word: &str) -> Option<Self>;
 }
 
