@@ -1,15 +1,16 @@
 //! Extension: under load, a new commit index is sent with the next entry. The Raft paper leaves this timing open.
 //!
-//! Normally the leader sends a new commit index at once, so that all nodes log COMMIT together. With one busy client,
-//! half of all messages would then carry nothing else. During a burst of appends, the commit index therefore waits for
-//! the next AppendEntries, but for at most `policy::COMMIT_DELAY`.
+//! Normally the leader sends a new commit index at once, so that all nodes print their COMMIT lines together. With one
+//! busy client, half of all messages would then only update the commit index. During a burst of appends, the commit
+//! index therefore waits for the next AppendEntries, but for at most `policy::COMMIT_DELAY`.
 
 use std::time::Duration;
 
 use super::state::Raft;
 
 impl Raft {
-    /// Counts a client's append, to detect a burst. The caller must then step at [`Raft::commit_delayed_until`].
+    /// Counts a client's append, to detect a burst. If [`Raft::commit_delayed_until`] then returns a time, the caller
+    /// must call `step` at that time, so that the commit index is sent.
     pub(crate) fn count_append(&mut self, now: Duration) {
         self.append_rate.record(now);
     }
@@ -73,10 +74,13 @@ mod tests {
             nodes[0].count_append(now);
             run_until_idle(nodes, now, Input::Propose { token: 0, command: Command::Noop })
         };
+        // An entry takes 8 messages: two requests and two replies for the entry, and the same for the commit index.
+        // Once the appends count as a burst, it takes 4.
         assert!((0..2 * APPENDS).all(|_| append(&mut nodes, DELAY) == 8));
         assert!((1..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 8));
         assert!((0..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 4));
 
+        // The followers learn the last commit index after the delay. `GoOn` is a step without a new event.
         let last = nodes[0].log().last().index;
         assert_eq!(nodes.each_ref().map(Raft::commit_index), [last, last - 1, last - 1]);
         assert_eq!(nodes[0].commit_delayed_until(), Some(now + DELAY));

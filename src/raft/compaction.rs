@@ -1,4 +1,7 @@
 //! Log compaction (§7): decides when to take a snapshot, and discards the entries that it covers.
+//!
+//! The log's *base* is the last entry that the snapshot covers. A field or method `sum` is the running checksum of the
+//! log up to an entry. A `Fact` is the content of a line that the node prints.
 
 use super::state::{Raft, State};
 use crate::event::Fact;
@@ -6,9 +9,9 @@ use crate::policy::LogFiles;
 use crate::types::{Identity, Index, Record, SnapshotMeta};
 
 impl Raft {
-    /// Returns the first records of a new log file: the base at `index`, the term and vote, the registered disks, and
-    /// the entries after `index`. A snapshot covers the log up to `index`, or soon will. `index` must be between the
-    /// log's base and the commit index.
+    /// Returns the records that a new write-ahead log file starts with: the base at `index`, the term and vote, the
+    /// cluster id and the nodes' disk ids, and the entries after `index`. A snapshot covers the log up to `index`, or
+    /// soon will. `index` must be between the log's base and the commit index.
     pub fn opening(&self, index: Index) -> Vec<Record> {
         let id = self.log.id(index).filter(|_| index <= self.commit_index());
         let id = id.unwrap_or_else(|| panic!("a snapshot through {index}, committed is {}", self.commit_index()));
@@ -21,7 +24,7 @@ impl Raft {
         records
     }
 
-    /// If the log is long enough for a snapshot, returns the last index that it should cover.
+    /// If the log is long enough for a snapshot, returns the last index that the snapshot should cover.
     pub fn snapshot_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
@@ -35,7 +38,7 @@ impl Raft {
         Some(self.last_applied).filter(|applied| *applied > self.log.base().index)
     }
 
-    /// Returns the snapshot that replaces the beginning of the log.
+    /// Returns the metadata of the current snapshot, if there is one.
     pub fn snapshot(&self) -> Option<SnapshotMeta> {
         self.snapshot
     }
@@ -49,6 +52,7 @@ impl Raft {
         leader.progress.values().any(|progress| progress.is_in_snapshot_mode() && is_alive(progress.last_contact))
     }
 
+    /// Discards the entries that this node's new snapshot covers, unless the log is already compacted that far.
     pub(super) fn on_snapshot_created(&mut self, meta: SnapshotMeta) {
         let old_base = self.log.base().index;
         if meta.last.index <= old_base {

@@ -1,7 +1,8 @@
 //! Extension: a follower that has lost acknowledged entries. The Raft paper assumes that disks are reliable.
 //!
 //! Damage at the end of a log file looks like an interrupted write, so the follower removes those entries at startup.
-//! In the paper, matchIndex never decreases, and the leader would never send them again. Here it resets matchIndex.
+//! In the paper, matchIndex never decreases, and the leader would never send them again. Here the leader resets
+//! matchIndex, and resends the entries.
 
 use super::state::{Raft, State};
 use crate::types::{EntryId, NodeId};
@@ -9,8 +10,10 @@ use crate::types::{EntryId, NodeId};
 impl Raft {
     /// Returns true if the leader should act on the follower's rejection of `prev`.
     ///
-    /// If the follower has acknowledged `prev`, the rejection may just be older than the acknowledgement. The leader
-    /// then repeats the request in a new round. A rejection in that round proves that the entry is lost.
+    /// If the follower has already acknowledged `prev`, the rejection may be a delayed message from before that
+    /// acknowledgement. To find out, the leader increments its *round*, a number that each AppendEntries carries and
+    /// each reply echoes, and repeats the request. A rejection with the new round is newer than the acknowledgement,
+    /// and so proves that the entry is lost.
     pub(super) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         let Some(progress) = leader.progress.get_mut(&follower) else { return false };

@@ -5,10 +5,10 @@
 //! lacks entries which the newest copy has committed. They can also reuse a term, so that two logs have different
 //! entries with the same index and term.
 //!
-//! A follower therefore compares contents before it acknowledges entries: each AppendEntries carries the checksum of
-//! the leader's log up to `prev`. If the follower has compacted that part of its log, it asks the leader to continue at
-//! the end of its snapshot. A follower that detects a divergence keeps its log, prints one ERROR line, and accepts no
-//! entries.
+//! A follower therefore compares contents before it acknowledges entries. Each AppendEntries carries the checksum
+//! (`sum`) of the leader's log up to `prev`, the entry at prevLogIndex. If the follower has compacted that part of its
+//! log, it asks the leader to continue at the last entry of the follower's snapshot, its log's *base*. A follower that
+//! detects a divergence keeps its log, prints one ERROR line, and accepts no entries.
 
 use super::ready::AppendEntries;
 use super::state::{Raft, State};
@@ -21,7 +21,9 @@ impl Raft {
     /// the snapshot covers, or `None` if the request must not be processed.
     pub(super) fn check_for_divergence(&mut self, leader: NodeId, mut request: AppendEntries) -> Option<AppendEntries> {
         let last_index = request.last_index();
+        // A real node always compares contents. Only a simulated one can have this rule turned off.
         request.checksum.take_if(|_| !self.config.rules.compares_contents());
+        // A `prev` with term 0 means that the leader has no entry at that index (see `probe_after_follower_snapshot`).
         if request.prev.term == 0 && request.prev.index > 0 {
             self.on_short_leader_log(leader, request.prev.index);
             return None;
@@ -34,7 +36,7 @@ impl Raft {
         let prev = request.prev;
         let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
         if !prev_matches && prev.index > self.known_committed() {
-            // An ordinary inconsistency, which step 2 rejects.
+            // An ordinary inconsistency among uncommitted entries. Step 2 of Figure 2's AppendEntries rejects it.
             return Some(request);
         }
         if let Some(entry) = if prev_matches { self.find_divergence(&request) } else { Some(prev) } {
@@ -44,24 +46,29 @@ impl Raft {
         if !self.validate_entries(leader, prev, &request.entries) {
             return None;
         }
+        // The logs now match at the index where they had diverged, so the divergence is over.
         self.diverged_at.take_if(|index| request.checksum.is_some() && *index <= last_index);
         Some(request)
     }
 
-    /// A node that becomes leader no longer has another leader's log to refuse.
+    /// Forgets the divergence. Call it when this node becomes leader, because it then has no other leader to differ
+    /// from.
     pub(super) fn clear_divergence(&mut self) {
         self.diverged_at = None;
     }
 
-    /// Rejects a request whose `prev` is inside this node's snapshot. Only the end of a snapshot can be compared.
+    /// Rejects a request whose `prev` is inside this node's snapshot, and asks the leader to continue after the
+    /// snapshot. The checksum is known only for the snapshot's last entry, so earlier entries cannot be compared.
     pub(super) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         let conflict = Conflict::Lacks(self.log.base().index + 1);
         self.send(leader, Body::Rejected { prev, conflict, round });
     }
 
-    /// Continues at the end of the follower's snapshot, which has replaced `prev`. A leader normally has that entry,
-    /// because it has all committed entries. Otherwise it sends a `prev` with term 0, which the follower reports as a
-    /// divergence.
+    /// Resumes replication at `snapshot_index`, the last index in the follower's snapshot, after the follower has
+    /// rejected `prev` as compacted.
+    ///
+    /// A leader normally has the entry at `snapshot_index`, because it has all committed entries. If it does not, it
+    /// sends a `prev` with term 0, and the follower reports a divergence.
     pub(super) fn probe_after_follower_snapshot(&mut self, follower: NodeId, prev: Index, snapshot_index: Index) {
         let (has_entry, base, commit) =
             (snapshot_index <= self.log.last().index, self.log.base().index, self.commit_index());
@@ -88,6 +95,7 @@ impl Raft {
             return Some(prev);
         }
         let compares_contents = self.config.rules.compares_contents();
+        // `chain_entry(0, entry)` is the checksum of a single entry.
         let differs = |entry: &&Entry| match self.log.entry(entry.id.index) {
             Some(mine) if mine.id == entry.id => compares_contents && chain_entry(0, mine) != chain_entry(0, entry),
             Some(mine) => mine.id.index <= self.known_committed(),
@@ -96,7 +104,8 @@ impl Raft {
         request.entries.iter().find(differs).map(|entry| entry.id)
     }
 
-    /// Handles a leader whose log ends before `index`, where this node's snapshot ended when it asked.
+    /// Handles a leader that has no entry at `index`. This node has asked it to continue there, at the end of this
+    /// node's snapshot.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
             let theirs = EntryId::new(index, 0);
@@ -104,7 +113,7 @@ impl Raft {
         }
     }
 
-    /// Describes how the logs differ at the leader's entry `theirs`. Term 0 means that the leader has no entry there.
+    /// Describes how the logs differ at `leader_entry`. Term 0 means that the leader has no entry at that index.
     pub(super) fn describe_divergence(&self, theirs: EntryId) -> String {
         match self.log.id(theirs.index).unwrap_or(self.log.base()) {
             mine if theirs.term == 0 => format!("{mine} is committed here, but the leader's log ends earlier"),
@@ -113,8 +122,8 @@ impl Raft {
         }
     }
 
-    /// Refuses a leader whose log diverges at or before `theirs`. The reply keeps the connection open, but the leader
-    /// counts it neither as an acknowledgement nor for check-quorum.
+    /// Refuses a leader whose log diverges at or before `leader_entry`. The reply keeps the connection open, but the
+    /// leader counts it neither as an acknowledgement nor for check-quorum.
     pub(super) fn refuse_leader_log(&mut self, leader: NodeId, theirs: EntryId, description: &str) {
         if self.diverged_at.replace(theirs.index).is_none() {
             self.report_error(format!(
@@ -122,6 +131,7 @@ impl Raft {
                  entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
             ));
         }
+        // A refusal that contains the id of the leader's current data directory (`disk`) means "conflicting log".
         if self.config.rules.compares_contents()
             && let Some(disk) = self.last_trusted_disk_of(leader)
         {

@@ -1,4 +1,6 @@
 //! Figure 2's "volatile state on leaders", and the client requests that are pending on the leader.
+//!
+//! A `Token` identifies a client request. A *step* is one call of `Raft::step`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,16 +19,16 @@ pub struct Leader {
     pub progress: BTreeMap<NodeId, Progress>,
     /// The client requests whose entries are not committed yet, in log order.
     pub pending_writes: VecDeque<(Index, Token)>,
-    /// The memory used by those entries.
+    /// The memory used by the entries of `pending_writes`.
     pending_bytes: usize,
-    /// True if this step ends with a heartbeat.
+    /// True if a heartbeat must be sent at the end of this step.
     pub heartbeat_due: bool,
-    /// True if this step starts a new round, by sending an AppendEntries to every follower. A reply proves that the
-    /// follower was still in this term when the round started (`reads.rs`).
+    /// True if this step must increment `round`, and send an AppendEntries to every follower.
     pub starts_round: bool,
-    /// The number of the current round. Each AppendEntries carries it, and the reply repeats it.
+    /// A counter that each AppendEntries carries, and that the reply echoes. A reply with a given round proves that the
+    /// follower still accepted this leader after that round started (`reads.rs`).
     pub round: u64,
-    /// Each read waits until a majority has replied to the given round.
+    /// The pending reads, each with the round that a majority must reply to before the read is served.
     pub pending_reads: VecDeque<(u64, Token)>,
 }
 
@@ -57,7 +59,7 @@ impl Leader {
         followers.filter(|(peer, _)| links.get(peer).is_none_or(|link| *link == PeerState::Connected))
     }
 
-    /// Returns true if a new round has started.
+    /// Increments `round` if `starts_round` is set, and clears that flag. Returns true if a new round has started.
     pub fn start_round_if_needed(&mut self) -> bool {
         self.round += u64::from(self.starts_round);
         std::mem::take(&mut self.starts_round)
@@ -68,7 +70,7 @@ impl Leader {
         majority_reached(self.progress.values().map(follower_value).chain([leader_value]).collect())
     }
 
-    /// Returns the latest time since which a majority has replied. The leader itself counts as replying `now`.
+    /// Returns the latest time such that a majority has replied at or after it. The leader counts as replying `now`.
     pub fn last_majority_contact(&self, now: Duration) -> Duration {
         self.reached_by_majority(now, |progress| progress.last_contact)
     }

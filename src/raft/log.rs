@@ -1,4 +1,7 @@
 //! The replicated log in memory. It also tracks which entries are on disk.
+//!
+//! The caller writes changes to disk as *records*. A *batch* is a numbered group of records that are synced together.
+//! The *running checksum* of an entry covers the whole log up to and including that entry.
 
 use std::collections::VecDeque;
 
@@ -6,8 +9,7 @@ use crate::trust::DiskEntries;
 use crate::types::sum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 
-/// The entries after the snapshot. `append` and `truncate` return the record to write, which keeps the disk consistent
-/// with the memory.
+/// The entries after the snapshot. `append` and `truncate` return a record, which the caller must write to disk.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     /// The last entry that the snapshot covers (§7), or zero. All entries up to it are committed.
@@ -16,17 +18,20 @@ pub struct Log {
     entries: VecDeque<Entry>,
     /// `checksums[i]` is the running checksum up to `entries[i]`.
     checksums: VecDeque<u32>,
-    /// A copy of the few entries that register disks or readmit a node.
+    /// A copy of the few entries that tell which data directory ("disk") each node has. They let the cluster detect a
+    /// node that has lost its data ([`crate::trust`]).
     disk_entries: DiskEntries,
     /// The entries up to this index were loaded at startup, and have not been replaced since.
     recovered: Index,
     /// The entries up to this index are synced to disk.
     durable: Index,
     /// The batches that are being written, oldest first, each with its number and the last index that it makes durable.
-    /// A truncation lowers these indexes, because a batch does not contain the entries that replace its own.
+    /// A truncation lowers these indexes: an entry that is appended after it is not in these batches, even if it reuses
+    /// one of their indexes.
     pending: VecDeque<(u64, Index)>,
-    /// The numbers of the last batch, and of the last one with records other than entries. Both are 0 at startup.
+    /// The number of the last batch, or 0 at startup.
     last_batch: u64,
+    /// The number of the last batch with a record other than an entry, such as a vote. 0 at startup.
     last_metadata_batch: u64,
 }
 
@@ -53,7 +58,7 @@ impl Log {
         self.base
     }
 
-    /// Returns the entries after the base that register disks or readmit a node.
+    /// Returns the entries after the base that register a node's data directory, or replace one that was lost.
     pub fn disk_entries(&self) -> &DiskEntries {
         &self.disk_entries
     }
@@ -127,9 +132,9 @@ impl Log {
         std::mem::replace(&mut self.entries, remaining)
     }
 
-    /// Replaces the entries up to `last` with a leader's snapshot, or the entire log if `keeps_tail` is false
-    /// (Figure 13, steps 6 and 7). The entries after `last` are written again, and are not durable until the next batch
-    /// is synced.
+    /// Installs a leader's snapshot that ends at `last`, and returns the removed entries. The entries after `last` are
+    /// kept only if `keeps_tail` is true (Figure 13, steps 6 and 7). The caller rewrites those to a new file, so they
+    /// are not durable until the next batch is synced.
     #[must_use]
     pub fn install(&mut self, last: EntryId, checksum: u32, keeps_tail: bool) -> VecDeque<Entry> {
         let removed = if keeps_tail {
@@ -167,8 +172,8 @@ impl Log {
         Record::Truncate { from }
     }
 
-    /// Registers `records` as the next batch for the disk, and returns its number. The batch covers all current
-    /// entries.
+    /// Records that `records` are being written as the next batch, and returns its number. Once that batch is synced,
+    /// all entries that are in the log now are durable.
     pub fn start_batch(&mut self, records: &[Record]) -> u64 {
         self.last_batch += 1;
         if !records.iter().all(|record| matches!(record, Record::Entry(_))) {
@@ -186,8 +191,8 @@ impl Log {
         }
     }
 
-    /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent until it
-    /// is.
+    /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent
+    /// meanwhile.
     pub fn has_unsynced_metadata(&self) -> bool {
         self.pending.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch)
     }
@@ -218,7 +223,8 @@ mod tests {
         assert_eq!([2, 3].map(|index| log.first_of_term_at(index).index), [2, 3]);
     }
 
-    /// The scenario of etcd's test `async_storage_writes_append_aba_race`.
+    /// A finished write must not count for an entry that has replaced the written one, even with the same index and
+    /// term. This is the scenario of etcd's test `async_storage_writes_append_aba_race`.
     #[test]
     fn completed_write_does_not_cover_replaced_entries() {
         let mut log = Log::default();
@@ -249,7 +255,7 @@ mod tests {
         assert_eq!([truncated, kept, replaced].map(|log| log.recovered()), [3, 5, 2]);
     }
 
-    /// Batches from before the installation do not count for the entries after it, because those are written again.
+    /// An installation rewrites the entries after the snapshot, so a batch from before it does not make them durable.
     #[test]
     fn installed_snapshot_is_durable_with_its_own_batch() {
         for (last, kept) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {

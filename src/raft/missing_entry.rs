@@ -1,12 +1,16 @@
 //! Extension: recovers a committed entry that this node has lost. The Raft paper assumes that disks are reliable.
 //!
-//! A damaged last batch looks like an interrupted write, so the node removes it at startup. If that batch had a
-//! committed entry, the node could then help to elect a leader that lacks the entry. The file `committed` prevents
-//! this. It is written after the sync, so it is ahead of the log only after data loss, or in a copy of a running node.
+//! Damage to the last write in a log file looks like an interrupted write, so the node removes that write at startup.
+//! If it contained a committed entry, the node could then help to elect a leader that lacks the entry.
 //!
-//! A node whose log lacks the entry in that file waits for it. It follows a leader as usual, but votes as if it still
-//! had the entry, and never becomes a candidate. The wait ends when it has the entry again, or when no node can have
-//! it. See Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+//! To prevent this, a node saves the id of its last committed entry in the file `committed`. It does so after the log
+//! is synced. The log can therefore lack that entry only after data loss, or in a backup taken from a running node.
+//!
+//! A node whose log lacks the saved entry waits for it. It follows a leader as usual, but votes as if it still had the
+//! entry, and never becomes a candidate. The wait ends when it has the entry again, or when no node can have it. See
+//! Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+//!
+//! `report` prints a line, and a `Fact` is its content. `Fact::Disk` is a notice about the data directory.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +47,8 @@ impl Raft {
         }
     }
 
-    /// Sends this node's last entry to the peers, which may be waiting too. It uses a PreVote for this, but stays a
-    /// follower and ignores the replies.
+    /// Tells the peers the id of this node's last entry, because they may be waiting for the missing entry too. The id
+    /// is sent in a PreVote request, but this node stays a follower and ignores the replies.
     pub(super) fn announce_last_entry(&mut self) {
         self.state = State::Follower { leader: None };
         for peer in self.peers() {
@@ -52,15 +56,18 @@ impl Raft {
         }
     }
 
-    /// Learns from a vote request of any term whether its sender can have the missing entry.
+    /// If `message` is a vote request of any term, records whether its sender lacks the missing entry too.
     pub(super) fn record_last_entry(&mut self, from: NodeId, message: &Body) {
         let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, message.kind())
         else {
             return;
         };
-        // This node's log can be more up-to-date than the missing entry, if it ends with entries that a later leader
-        // has overwritten. A majority then has an entry of that leader (§5.4.2), so any log with the missing entry is
-        // more up-to-date than this one.
+        // A peer lacks the entry if its log is less up-to-date than that entry. A peer also counts as lacking it if its
+        // log is no more up-to-date than this node's.
+        //
+        // The second test matters if this node's log ends with entries that a later leader has overwritten, because it
+        // can then look more up-to-date than the missing entry. That leader committed the missing entry together with
+        // one of its own term (§5.4.2). A majority has both entries, and its logs are more up-to-date than this one.
         if last < missing.id || last <= self.log.last() {
             missing.peers_without.insert(from);
         } else {
@@ -68,7 +75,7 @@ impl Raft {
         }
     }
 
-    /// Ends the wait if the entry is recovered or definitely lost. Otherwise logs once that this node is waiting.
+    /// Ends the wait if the entry is recovered or definitely lost. Otherwise reports once that this node is waiting.
     pub(super) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
         let (id, checksum, peers_without) = (missing.id, missing.checksum, missing.peers_without.len());
@@ -77,7 +84,7 @@ impl Raft {
         if self.log.contains(id, checksum) {
             self.stop_waiting(id, format!("recovered committed entry {id}"));
         } else if snapshot.index > id.index && snapshot.term >= id.term {
-            // The entries in a snapshot are unknown, so the line does not claim that this one is among them.
+            // A snapshot does not list its entries, so the message cannot say that this entry was recovered.
             self.stop_waiting(
                 snapshot,
                 format!("stopped waiting for entry {id}: the snapshot through {snapshot} covers its index"),
@@ -93,6 +100,7 @@ impl Raft {
         }
     }
 
+    /// Ends the wait, records that the log is committed up to `committed`, and prints `text`.
     fn stop_waiting(&mut self, committed: EntryId, text: String) {
         self.saved_commit = SavedCommit::Through(committed.index);
         self.report(Fact::Disk { text });

@@ -3,6 +3,8 @@
 //! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
 //! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
 //! reach a majority steps down. One setting enables both, because either alone livelocks in a partial partition.
+//!
+//! `report` prints a line. A `Fact` is the content of that line, and a `Reason` is the explanation in it.
 
 use std::time::Duration;
 
@@ -21,7 +23,10 @@ impl Raft {
         self.start_election_if_pre_vote_won();
     }
 
-    /// Like RequestVote, but changes no state, and is denied while this node has a live leader.
+    /// Handles a pre-vote request like a RequestVote, but changes no state, and denies it while there is a live leader.
+    ///
+    /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
+    /// the data directory that this node rejoined with (`trust.rs`).
     pub(super) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         let (term, quiet) = (self.current_term() + 1, self.since(self.last_contact));
         let is_recent = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
@@ -57,8 +62,9 @@ impl Raft {
         }
     }
 
-    /// Retries a denied pre-vote within one heartbeat interval, instead of a full election timeout. The voter may soon
-    /// notice that its leader is gone, or its reply has brought the newer term that the next round needs.
+    /// Retries a denied pre-vote within one heartbeat interval, instead of a full election timeout. A retry may succeed
+    /// for two reasons: the voter may notice by then that its leader is gone, or the denial has updated this node's
+    /// stale term.
     pub(super) fn retry_pre_vote_soon(&mut self) {
         let max = self.config.heartbeat_interval;
         self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });
@@ -74,7 +80,8 @@ impl Raft {
         }
     }
 
-    /// Sets a leader's election timer for the next check. Without check-quorum, it fires once and is ignored.
+    /// Sets a leader's election timer to fire at the next quorum check. If check-quorum is off, the timer fires once
+    /// and is ignored.
     pub(super) fn arm_check_quorum(&mut self, delay: Duration) {
         self.ready.election_timer = Some(ElectionTimer { min: delay, max: delay });
     }

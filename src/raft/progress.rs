@@ -18,6 +18,11 @@
 //! ```
 //!
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
+//!
+//! A *probe* is an AppendEntries that tests whether the logs match. The *round* is a counter that each AppendEntries
+//! carries and each reply echoes, so that the leader can tell new replies from old ones. The `Window` limits the size
+//! and number of the messages in flight. The log's *base* is the last entry in the snapshot, and `sum` is a checksum of
+//! the log.
 
 use std::time::Duration;
 
@@ -30,8 +35,9 @@ use crate::types::{EntryId, Index, SnapshotMeta};
 #[derive(Clone, Copy, Debug)]
 pub struct SendOptions {
     pub heartbeat: bool,
-    /// True if a new commit index must not wait for the next entry.
+    /// True if a new commit index is sent at once, instead of with the next entry.
     pub sends_commit: bool,
+    /// True if `round` is new, so that every follower must be sent a request.
     pub starts_round: bool,
     pub round: u64,
 }
@@ -39,8 +45,8 @@ pub struct SendOptions {
 /// How the leader replicates to the follower. These are the modes of etcd's raft.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Mode {
-    /// The leader is searching for the last matching entry, one request at a time. While one is `in_flight`, the next
-    /// waits for the reply or for the next heartbeat.
+    /// The leader is searching for the last matching entry, one request at a time. While a request is `in_flight`, the
+    /// next one waits for the reply or for the next heartbeat.
     Probe { in_flight: bool },
     /// The logs match, so the leader sends requests without waiting for replies.
     Pipeline,
@@ -62,9 +68,10 @@ struct Transfer {
 pub struct Progress {
     /// Figure 2's matchIndex: the last entry known to be on the follower's disk. Always less than `next_index`.
     pub match_index: Index,
-    /// The highest index that the follower has acknowledged, and the leader's round at that time. Unlike `match_index`,
-    /// they survive an unconfirmed rejection (`damaged_follower.rs`).
+    /// The highest index that the follower has acknowledged. If the follower rejects that entry, `match_index` is reset
+    /// at once, but this index only when a second rejection confirms the loss (`damaged_follower.rs`).
     pub acknowledged: Index,
+    /// The leader's round when that acknowledgement arrived.
     pub acknowledged_round: u64,
     /// Figure 2's nextIndex: the next entry to send.
     pub next_index: Index,
@@ -79,6 +86,7 @@ pub struct Progress {
     transfer: Option<Transfer>,
     /// True if the follower has reported a partly received message since the last heartbeat.
     is_receiving: bool,
+    /// Flow control: the messages in flight, and the current size limit for one message.
     pub flow: Flow,
 }
 
@@ -108,8 +116,8 @@ impl Progress {
         self.flow.forget();
     }
 
-    /// Retries at `next_index`, after the follower has rejected the entry at index `rejected`. Switches to the snapshot
-    /// if the log has no earlier entry (§7).
+    /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index`. Switches
+    /// to sending the snapshot if the entries before that index are compacted (§7).
     pub fn decrement_next_index(&mut self, next_index: Index, rejected: Index, log: &Log) {
         match rejected > log.base().index {
             true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, rejected)),
@@ -124,6 +132,7 @@ impl Progress {
 
     /// Starts probing again, because the messages in flight on the old connection are lost.
     pub fn on_reconnect(&mut self, log: &Log) {
+        // A message in flight may have been too large for the connection, so send smaller ones.
         if self.flow.forget() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
             self.flow.shrink_batch_limit();
         }
@@ -190,9 +199,11 @@ impl Progress {
         (!std::mem::replace(asked, true)).then_some(transfer.offset)
     }
 
-    /// Records how many bytes of the snapshot the follower has stored. The next chunk is due only if that number has
-    /// grown, so a duplicate reply does not duplicate chunks. Returns true if the follower starts over after the last
-    /// chunk: either the snapshot is corrupt, or the follower has restarted.
+    /// Records how many bytes of the snapshot the follower has stored. `last` and `crc` identify that snapshot. The
+    /// next chunk is due only if the number has grown, so a duplicate reply does not duplicate chunks.
+    ///
+    /// Returns true if the follower restarts at offset 0 after the last chunk was sent. In that case either the
+    /// snapshot is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
         let bytes = self.flow.chunk_bytes(window) as u64;
         // After a reconnect, this reply can arrive while the leader is probing.
@@ -263,8 +274,9 @@ impl Progress {
             true => self.flow.next_batch(log.range(self.next_index, log.last().index), is_probe, window),
             false => (Vec::new(), 0),
         };
-        // A new commit index also needs space in the window. Otherwise an unresponsive follower would be sent one
-        // message per commit, without limit. It is due only as far as the entries have been sent.
+        // A message that only updates the commit index also needs space in the window. Otherwise an unresponsive
+        // follower would be sent one message per commit, without limit. The follower can commit only the entries that
+        // it was sent, so the commit index is capped at those.
         let has_new_commit = sends_commit && commit.min(self.next_index - 1) > self.commit_sent;
         let has_update = can_send && (is_probe || has_new_commit || !entries.is_empty());
         if !has_update && !must_send {

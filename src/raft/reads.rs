@@ -5,7 +5,8 @@
 //! replied, no other leader can have been elected before the read arrived, so this leader's commit index is current.
 //! One round serves all pending reads.
 //!
-//! A follower redirects reads. It would have to ask the leader anyway, and the redirect saves a hop on later reads.
+//! A follower redirects reads to the leader. To serve a read itself, it would have to contact the leader anyway, and
+//! after a redirect the client sends its later reads there directly.
 
 use super::ready::Refusal;
 use super::state::{Raft, State};
@@ -15,6 +16,7 @@ use crate::types::Token;
 const MAX_PENDING_READS: usize = 16 * 1024;
 
 impl Raft {
+    /// Queues a read until the next round is confirmed. `token` identifies the client's request.
     pub(super) fn on_read(&mut self, token: Token) {
         let State::Leader(leader) = &mut self.state else {
             return self.redirect_to_leader(token);
@@ -27,7 +29,8 @@ impl Raft {
         leader.pending_reads.push_back((round, token));
     }
 
-    /// Releases the reads whose round a majority has replied to, once all committed entries are applied.
+    /// Passes the confirmed reads to the caller, which serves them. A read is confirmed once a majority has replied to
+    /// its round. Does nothing until all committed entries are applied, including one from this leader's term.
     pub(super) fn confirm_reads(&mut self) {
         if self.last_applied < self.commit_index() {
             return;

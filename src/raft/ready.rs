@@ -1,4 +1,9 @@
 //! The inputs and outputs of the algorithm.
+//!
+//! A *record* is a change to the term, the vote or the log, as it is written to disk. A [`Batch`] is the records of one
+//! step. A `Hello` is the handshake line on a connection between nodes. It identifies the sender and its *disk*, that
+//! is, its data directory. A node that returns with another disk has lost its data, and is not *trusted* until it is
+//! *readmitted*. A `Token` identifies a client request, and an `Event` is a line that the node prints.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +13,7 @@ use crate::event::{Event, PeerState, Reason};
 use crate::types::message::{Message, SendChunk, StoreChunk};
 use crate::types::{Command, Entry, EntryId, Hello, Identity, Index, NodeId, Record, SnapshotMeta, Term, Token};
 
-/// An event for [`Raft::step`](super::Raft::step). Timers are handled last, wherever they are in the batch.
+/// An input for [`Raft::step`](super::Raft::step). Timers are handled last, wherever they are in the list of inputs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// A message from a peer. `from` is the hello that the peer sent on this connection.
@@ -16,7 +21,7 @@ pub enum Input {
     /// A message from the leader of `term` is partly received, so that leader is alive. The connection's reader limits
     /// how long one message may take.
     Arriving { from: Hello, term: Term },
-    /// A client wants to append `command`. The token identifies the request.
+    /// A client wants to append `command`.
     Propose { token: Token, command: Command },
     /// A client wants a linearizable read (thesis §6.4).
     Read { token: Token },
@@ -24,24 +29,27 @@ pub enum Input {
     Readmit { token: Token, node: NodeId },
     /// All batches of records up to this one are synced.
     Persisted { batch: u64 },
-    /// A peer has replied to this node's connection with its hello, which names its disk. Followers exchange no other
-    /// messages, so this is how a future leader learns all disks.
+    /// A peer has sent its hello on this node's outbound connection. Followers exchange no other messages with each
+    /// other, so this is how a future leader learns the disks of all nodes.
     Hello { hello: Hello },
     /// An inbound connection from the peer was closed.
     HungUp { peer: NodeId },
     /// The outbound connection to the peer was established, was lost, or cannot be established. The last case is
-    /// reported once per outage. `why` is the address or the error.
+    /// reported once per outage. `why` holds the peer's address if it is connected, and the error otherwise.
     Peer { peer: NodeId, state: PeerState, why: Reason },
-    /// This node's own snapshot is on disk, and replaces the log up to `meta.last`.
+    /// This node has finished writing its own snapshot, which replaces the log up to `meta.last`.
     SnapshotMade { meta: SnapshotMeta },
-    /// The first `through` bytes of a leader's snapshot are stored (see [`Effect::StoreChunk`]).
+    /// A chunk of a leader's snapshot is stored (see [`Effect::StoreChunk`]). `through` is the total bytes stored so
+    /// far.
     ChunkStored { meta: SnapshotMeta, through: u64 },
     /// A leader's snapshot is complete, synced and verified. `identity` is the cluster id and the disks in it.
-    /// `goes_on` is true if it extends this node's applied state, which fails only after a restore from old copies.
+    ///
+    /// `goes_on` is true if the snapshot extends this node's applied state. It is false only if the nodes were restored
+    /// from backups of different ages, and their logs have diverged.
     SnapshotStored { meta: SnapshotMeta, identity: Identity, goes_on: bool },
     /// A leader's snapshot was discarded: it is corrupt, a chunk is out of order, or the disk is full.
     SnapshotBroken { meta: SnapshotMeta, why: String },
-    /// Requests a step without any new event, for example to apply the remaining committed entries.
+    /// Continue: requests a step without any new event, for example to apply the remaining committed entries.
     GoOn,
     /// The heartbeat timer ticked.
     HeartbeatDue,
@@ -55,7 +63,7 @@ pub(super) struct AppendEntries {
     pub prev: EntryId,
     pub entries: Vec<Entry>,
     pub leader_commit: Index,
-    /// Extension (`reads.rs`): the reply repeats this number.
+    /// Extension (`reads.rs`): a counter that the reply echoes, so that the leader can tell new replies from old ones.
     pub round: u64,
     /// Extension (`divergence.rs`): the checksum of the leader's log up to `prev`.
     pub checksum: Option<u32>,
@@ -76,16 +84,17 @@ pub enum Refusal {
     NoLeader,
     /// Too many requests are pending. This one was not accepted.
     Busy,
-    /// This node lost leadership before the entry was committed. It may or may not be committed later.
+    /// The outcome is unknown: this node lost leadership before the entry `id` was committed. It may be committed
+    /// later.
     Unknown { id: EntryId },
-    /// A readmission is unnecessary: the node is already trusted, or has not connected.
+    /// There is nothing to readmit: the cluster already trusts the node, or the node has not connected.
     NotRefused { node: NodeId },
-    /// The node cannot be readmitted.
+    /// The node cannot be readmitted, for the reason in `why`.
     CannotReadmit { why: String },
 }
 
 impl Refusal {
-    /// Returns true if this refusal is consistent with the given leader.
+    /// Returns false if this refusal is outdated: it is a `Redirect` or a `NoLeader` that contradicts `leader`.
     pub fn agrees_with(&self, leader: Option<NodeId>) -> bool {
         match self {
             Refusal::Redirect { leader: target } => leader == Some(*target),
@@ -124,7 +133,7 @@ pub struct Batch {
     pub number: u64,
     /// Never empty. If the first is a [`Record::Base`], the records start a new file.
     pub records: Vec<Record>,
-    /// A leader's snapshot to install together with the records. They replace everything on disk.
+    /// A leader's snapshot to install together with the records. The two replace the node's log files and snapshot.
     pub installs: Option<SnapshotMeta>,
 }
 
@@ -138,11 +147,14 @@ pub enum Effect {
     Send(NodeId, Message),
     /// Read this chunk from the snapshot file, and send it.
     SendChunk(SendChunk),
+    /// Write this chunk of a leader's snapshot to disk, and report the result as an input.
     StoreChunk(StoreChunk),
     /// Verify the snapshot file, because a follower received all of it and did not install it. If it is corrupt, write
     /// a new one from the state machine.
     CheckSnapshot(SnapshotMeta),
+    /// Print this line.
     Log(Event),
+    /// Reply to the client that its request has failed.
     Refuse(Token, Refusal),
     /// Apply the entry to the state machine, and answer its request.
     Apply(Committed),
@@ -150,8 +162,9 @@ pub enum Effect {
     Serve(Token),
     Election(ElectionTimer),
     Heartbeat(HeartbeatTimer),
-    /// Step again with this input, alone or with others. This is the last effect. Deliver [`Input::Persisted`] at once,
-    /// but queue [`Input::GoOn`] behind the pending inputs, so that it does not starve messages and timers.
+    /// Call `step` again with this input, alone or with others. This effect comes after all others. Deliver
+    /// [`Input::Persisted`] at once, but queue [`Input::GoOn`] behind the pending inputs, so that it does not starve
+    /// messages and timers.
     Step(Input),
 }
 
@@ -162,8 +175,9 @@ pub enum Effect {
 /// 2. Write and sync [`Unsynced::batch`]. If that fails, the node must exit.
 /// 3. Execute the effects from [`Unsynced::synced`] in order. A crash between any two is harmless.
 ///
-/// The types enforce this order: a vote is inaccessible until `synced` is called. They cannot prove that the caller has
-/// really synced. A real node calls `synced` only in `node/raft_loop/mod.rs`.
+/// The types enforce this order: a message such as a vote is inaccessible until `synced` is called, so the code below
+/// does not compile. The types cannot prove that the caller has really synced. A real node calls `synced` only in
+/// `node/raft_loop/mod.rs`.
 ///
 /// ```compile_fail,E0616
 /// # use raft_lab::raft::ready::Ready;
@@ -188,12 +202,12 @@ pub struct Unsynced {
 }
 
 impl Ready {
-    /// Returns the messages that may be sent before the sync, and the rest of the output.
+    /// Splits the output into the messages that may be sent before the sync, and the rest.
     pub fn begin(self) -> (Vec<(NodeId, Message)>, Unsynced) {
         (self.early_messages, self.unsynced)
     }
 
-    /// Returns the log lines of the step.
+    /// Returns the lines that the step prints.
     pub(crate) fn events(&mut self) -> &mut Vec<Event> {
         &mut self.unsynced.output.events
     }
@@ -210,7 +224,8 @@ impl Unsynced {
         let Unsynced { batch, output: rest } = self;
         let installs = batch.as_ref().and_then(|batch| batch.installs);
         let persisted = batch.map(|batch| Input::Persisted { batch: batch.number });
-        // Events precede responses, because a response may log a CLIENT line that must follow them.
+        // Events come before responses to clients. Sending a response may print a line too, and that line must follow
+        // the events of the step.
         (installs.into_iter().map(Effect::Install))
             .chain(Some(rest.compacted).filter(|compacted| !compacted.is_empty()).map(Effect::Free))
             .chain(rest.messages.into_iter().map(|(to, message)| Effect::Send(to, message)))
@@ -251,7 +266,8 @@ pub(super) struct StepOutput {
 }
 
 impl StepOutput {
-    /// Assigns a batch number to the records, if there are any.
+    /// Converts the output to a [`Ready`]. The records, if there are any, become the next batch. While a record other
+    /// than an entry is unsynced, all messages wait for the sync.
     pub(super) fn into_ready(mut self, log: &mut Log) -> Ready {
         let records = std::mem::take(&mut self.records);
         let batch = (!records.is_empty()).then(|| {

@@ -1,4 +1,7 @@
-//! The algorithm's log lines. Nothing in this file affects a decision.
+//! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
+//!
+//! An `Event` is one line. A `Fact` is its content, a `Reason` is an explanation in it, and a `Span` is a range of
+//! entries as a line shows it. A field `pre` is true for a pre-vote. "The log" is always the replicated log.
 
 use std::time::Duration;
 
@@ -9,12 +12,13 @@ use crate::types::message::{Body, Message};
 use crate::types::{EntryId, Index, NodeId, Role};
 
 impl Raft {
+    /// Adds a line to the output of this step.
     pub(super) fn report(&mut self, fact: Fact) {
         let (term, role) = (self.current_term(), self.role());
         self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
     }
 
-    /// Returns the time since `then` in whole milliseconds, so that it matches the timestamps of the log lines.
+    /// Returns the time since `then` in whole milliseconds, so that it matches the timestamps of the printed lines.
     pub(super) fn since(&self, then: Duration) -> Duration {
         Duration::from_millis(self.now.as_millis().saturating_sub(then.as_millis()) as u64)
     }
@@ -23,7 +27,7 @@ impl Raft {
         self.report(Fact::Error { text });
     }
 
-    /// Logs an error the first time, and then at growing intervals with a count.
+    /// Reports an error the first time, and then at growing intervals with a count.
     pub(super) fn report_repeated_error(&mut self, text: &str) {
         if let Some(text) = self.output.repeated_errors.report(self.now, text, text) {
             self.report_error(text);
@@ -40,8 +44,8 @@ impl Raft {
         }
     }
 
-    /// Explains why this node adopts the term of `message`. A follower that is asked for its vote adds the time left on
-    /// its own election timer, unless this step has reset that timer.
+    /// Explains why this node adopts the term of `message`. If a follower is asked for its vote, the explanation
+    /// includes the time left on its own election timer, unless this step has reset that timer.
     pub(super) fn newer_term_reason(&self, from: NodeId, message: &Message) -> Reason {
         let is_voter = matches!((&self.state, &message.body), (State::Follower { .. }, Body::RequestVote { .. }));
         let deadline = self.output.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none());
@@ -66,12 +70,12 @@ impl Raft {
         });
     }
 
-    /// Logs that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
+    /// Reports that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
     pub(super) fn report_truncated(&mut self, first: EntryId, leader: NodeId, entry: EntryId) {
         self.report(Fact::Truncate { first, last: self.log.last(), why: Reason::LeaderHas { leader, entry } });
     }
 
-    /// Logs the entries that a follower has newly acknowledged, if any.
+    /// Reports the entries that a follower has newly acknowledged, if any.
     pub(super) fn report_replicated(&mut self, follower: NodeId, old_match_index: Index, index: Index) {
         let State::Leader(leader) = &self.state else { return };
         let first = old_match_index.max(self.log.base().index) + 1;
@@ -88,15 +92,15 @@ impl Raft {
         self.output.first_unlogged_append.get_or_insert(index);
     }
 
-    /// Logs the deferred APPEND lines. Call it before logging anything that depends on those entries.
+    /// Reports the deferred APPEND lines. Call it before reporting anything that depends on those entries.
     pub(super) fn report_appended(&mut self) {
         if let Some(first) = self.output.first_unlogged_append.take() {
             self.report_entries(first, self.log.last().index, |span| Fact::Append { span, source: Source::Client });
         }
     }
 
-    /// Logs the missing COMMIT lines up to `last`. Entries that were loaded at startup share one line, because an
-    /// earlier run has logged them.
+    /// Reports the committed entries up to `last` that have no COMMIT line yet. Entries that were loaded at startup
+    /// share one line, because an earlier run has already printed them one by one.
     pub(super) fn report_committed(&mut self, last: Index) {
         let first = self.output.logged_commit + 1;
         let last_recovered = self.log.recovered().min(self.commit_index());
@@ -108,7 +112,7 @@ impl Raft {
         self.output.logged_commit = self.output.logged_commit.max(last_recovered).max(last);
     }
 
-    /// Logs one line for each entry.
+    /// Reports one line for each entry from `first` to `last`.
     fn report_entries(&mut self, first: Index, last: Index, fact: impl Fn(Span) -> Fact) {
         for index in first..=last {
             self.report(fact(self.span(index, index)));
@@ -127,18 +131,20 @@ impl Raft {
                 }
                 _ => return false,
             };
-            // A range needs the log's checksum, so it cannot include an entry that the same step has truncated.
+            // A merged line shows the log's checksum (`sum`) at its last entry. If this step has truncated that entry,
+            // the checksum is gone, and the lines stay separate.
             let last = next.last;
             let can_merge =
                 is_same_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
             if can_merge {
+                // `closing` is the text of the span's last entry.
                 (range.last, range.closing, range.sum) = (last, next.closing.clone(), Some(self.log.sum(last.index)));
             }
             can_merge
         });
     }
 
-    /// Summarizes the entries from `first` to `last` for a log line. They must be in the log.
+    /// Summarizes the entries from `first` to `last` for a printed line. They must be in the log.
     pub(super) fn span(&self, first: Index, last: Index) -> Span {
         let mut entries = self.log.range(first, last);
         let Some(first) = entries.next() else { panic!("a span of no entries") };

@@ -1,15 +1,17 @@
 //! Extension: remembers the last committed entry across restarts. In the Raft paper, the commit index is only volatile.
 //!
-//! `commit_index` is volatile here too, and restarts at the snapshot. In addition, a node saves its last committed
-//! entry in the file `committed`. After a restart, it uses that entry to refuse a diverged log (`divergence.rs`), to
-//! notice that its disk has lost data (`missing_entry.rs`), and to answer local reads.
+//! `commit_index` is volatile here too: after a restart, it starts at the last entry of the snapshot, the log's *base*.
+//! In addition, a node saves its last committed entry in the file `committed`. After a restart, it uses that entry to
+//! refuse a diverged log (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve
+//! *local reads*. These are reads that any node answers from its own state, without contacting the leader.
 
 use super::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
     /// Restores the entry and checksum from the file `committed`. Call it before the first step. If the log lacks the
-    /// entry, the node waits for it, and the first step logs that. An entry before the end of the snapshot is ignored.
+    /// entry, the node waits to receive it again, and the first step prints an error. An entry before the end of the
+    /// snapshot is ignored.
     pub fn remember_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.contains(last, checksum) {
             self.saved_commit = SavedCommit::Through(last.index);
@@ -26,8 +28,8 @@ impl Raft {
         }
     }
 
-    /// Returns the entries after `applied` that are known to be committed. Returns none if the next one is in a
-    /// snapshot that is not installed yet.
+    /// Returns the entries after index `applied` that are known to be committed. Returns none if the log no longer has
+    /// the first of them, because the caller has yet to load a leader's snapshot into its state machine.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
         let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
         self.log.range(applied + 1, last)
@@ -36,10 +38,11 @@ impl Raft {
     /// Returns the reason to refuse local reads, if they could miss data that the cluster has.
     pub(crate) fn local_read_error(&self) -> Option<String> {
         match &self.saved_commit {
+            // The cluster believes that this node has lost its data directory (`trust.rs`).
             _ if self.trust.is_rejected(self.leader(), self.log.disk_entries()) => {
                 Some("the cluster does not trust its disk".into())
             }
-            // No leader will repair this log, and its data may exist nowhere else.
+            // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.
             _ if self.diverged_at.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
             SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
@@ -51,14 +54,17 @@ impl Raft {
     pub(crate) fn commit_to_save(&self) -> Option<EntryId> {
         match self.saved_commit {
             SavedCommit::Missing(_) => None,
-            // Entries after the snapshot may be committed too. Saving the base would hide them after a restart.
+            // The commit index is still at the base, but later entries may be committed too. If the base were saved,
+            // the node would take it for the last committed entry after a restart, and local reads would miss the later
+            // ones.
             SavedCommit::Unknown if self.commit_index() == self.log.base().index => None,
             SavedCommit::Unknown | SavedCommit::Through(_) => self.log.id(self.known_committed()),
         }
     }
 
-    /// Runs at the end of each step. A node without a saved entry learns what is committed once it has caught up with a
-    /// leader that has committed an entry of its own term (§8).
+    /// Updates `saved_commit` at the end of each step. It stops being `Unknown` once this node has caught up with a
+    /// leader, and has committed an entry of that leader's term. Only then is the commit index known to be current
+    /// (§8).
     pub(super) fn update_saved_commit(&mut self) {
         self.update_missing_entry();
         let index = self.commit_index();

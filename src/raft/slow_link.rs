@@ -1,15 +1,16 @@
 //! Extension: messages that take longer than an election timeout to arrive. The Raft paper assumes they do not (§5.6).
 //!
 //! On a slow link, a long AppendEntries delays the heartbeats behind it. The follower would start an election, and the
-//! leader would step down. Therefore a partly received message counts as contact, and the follower tells the leader.
+//! leader would step down. To prevent both, a partly received message resets the follower's election timer, and the
+//! follower sends the leader a keep-alive, `Body::Receiving`.
 
 use super::state::Raft;
 use crate::types::message::Body;
 use crate::types::{Hello, NodeId, Term};
 
 impl Raft {
-    /// A message from a leader is partly received. Only its sender and term are known. One from an older term does not
-    /// delay an election.
+    /// Handles a partly received message from a leader. Only its term and its sender are known, the latter from the
+    /// connection's handshake (`hello`). A message from an older term is ignored, so it does not delay an election.
     pub(super) fn on_partial_message(&mut self, hello: &Hello, term: Term) {
         let from = hello.node;
         let could_be_leader = self.peers().contains(&from) && self.leader().is_none_or(|leader| leader == from);
@@ -19,7 +20,7 @@ impl Raft {
         }
     }
 
-    /// The follower is alive, but cannot reply before it has the complete request.
+    /// Handles a follower's keep-alive. The follower cannot send its real reply before it has the complete request.
     pub(super) fn on_receiving(&mut self, follower: NodeId) {
         if let Some(progress) = self.state.progress(follower) {
             progress.on_receiving(self.now);

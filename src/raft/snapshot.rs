@@ -3,6 +3,10 @@
 //! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The caller writes snapshots, reads the leader's
 //! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
 //! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
+//!
+//! That reply is `Body::SnapshotTaken`, and `through` is its byte count. The log's *base* is the last entry in this
+//! node's snapshot. `sum` is the checksum of the log up to an entry, and `chain_entry` extends it by one entry. A
+//! `Fact` is the content of a line that the node prints.
 
 use std::sync::Arc;
 
@@ -36,7 +40,8 @@ impl Raft {
         let skipped: Vec<Entry> = request.entries.drain(..count).collect();
         (request.prev, request.checksum) = match skipped.last().filter(|last| last.id.index == base.index) {
             Some(last) => (last.id, request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry))),
-            // The request ends inside the snapshot, and has no checksum: its sender runs an earlier version.
+            // The request ends inside the snapshot. Only an older version of this program gets here, because it sends
+            // no checksum. `check_for_divergence` has rejected such a request if it has one.
             None => (base, None),
         };
     }
@@ -46,6 +51,8 @@ impl Raft {
         if meta.last.index <= self.known_committed() {
             return self.on_committed_snapshot(from, meta);
         }
+        // This snapshot is already known to conflict with this node's log (`divergence.rs`), so do not receive it
+        // again.
         if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
             return self.refuse_leader_log(from, meta.last, "");
         }
@@ -116,7 +123,8 @@ impl Raft {
 
     pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, why: String) {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_some() {
-            // The leader verifies its file and resends it. The same snapshot may fail many times, so log it only once.
+            // The leader verifies its file and resends it. The same snapshot may fail many times, so report it only
+            // once.
             if self.discarded_snapshot.replace(meta) != Some(meta) {
                 self.report_error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
             }
@@ -125,6 +133,9 @@ impl Raft {
     }
 
     /// Installs a completely received snapshot, and keeps the term and vote (Figure 13, steps 6 to 8).
+    ///
+    /// `identity` is the cluster id and the nodes' disk ids in the snapshot (`trust.rs`). `extends_state` is false if
+    /// the snapshot lacks entries that this node has committed.
     pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_none() {
             return;

@@ -1,4 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
+//!
+//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. `report` prints a
+//! line, and a `Fact` is the content of that line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +22,7 @@ use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Reco
 #[derive(Clone, Debug)]
 pub struct Raft {
     // Figure 2: persistent state on all servers, "updated on stable storage before responding to RPCs". Every change
-    // adds a record to `ready`, and the raft loop syncs those records before it sends the replies.
+    // queues a record for the disk in `ready`, and the raft loop syncs those records before it sends the replies.
     /// The latest term that this node has seen: 0 on first boot, and increases monotonically.
     current_term: Term,
     /// The candidate that received this node's vote in the current term.
@@ -30,7 +33,7 @@ pub struct Raft {
     // Figure 2: volatile state on all servers. Both start at 0, or at the end of the snapshot, and never decrease.
     /// The highest index known to be committed.
     commit_index: Index,
-    /// The highest index that was returned to the caller, which applies it before the next step.
+    /// The highest index that was passed to the caller. The caller applies the entries before the next step.
     pub(super) last_applied: Index,
 
     // Figure 2: volatile state on leaders, "reinitialized after election".
@@ -57,27 +60,29 @@ pub struct Raft {
     /// The snapshot that replaces the log up to its base.
     pub(super) snapshot: Option<SnapshotMeta>,
     pub(super) incoming_snapshot: Option<IncomingSnapshot>,
-    /// The last snapshot from a leader that this node discarded. Discarding it again is not logged.
+    /// The last snapshot from a leader that this node discarded. If it is discarded again, no second error is printed.
     pub(super) discarded_snapshot: Option<SnapshotMeta>,
 
     // Extensions.
+    /// Detects nodes that have lost their data directory, and must be ignored (`trust.rs`).
     pub(super) trust: Trust,
     pub(super) saved_commit: SavedCommit,
-    /// A leader's log has diverged from this one at or before this index (`divergence.rs`).
+    /// Set if a leader's log has diverged from this node's log, at or before this index (`divergence.rs`).
     pub(super) diverged_at: Option<Index>,
     /// Detects a high rate of client appends (`commit_delay.rs`).
     pub(super) append_rate: Burst,
 }
 
-/// State that only the log lines need (`report.rs`). No decision depends on it.
+/// State that only the printed lines need (`report.rs`). No decision depends on it.
 #[derive(Clone, Debug, Default)]
 pub struct LogOutput {
     /// The first client entry of this step that has no APPEND line yet.
     pub first_unlogged_append: Option<Index>,
     /// The last entry that has a COMMIT line.
     pub logged_commit: Index,
-    /// When the election timer will fire. A voter logs how much time it had left.
+    /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
     pub election_deadline: Option<Duration>,
+    /// The rate limiter for errors that repeat.
     pub repeated_errors: Complaints,
 }
 
@@ -87,8 +92,9 @@ pub struct Config {
     pub id: NodeId,
     /// The cluster is `node_1` … `node_<size>`.
     pub size: u64,
-    /// The identity of this node's data directory.
+    /// The random id of this node's data directory.
     pub disk: DiskId,
+    /// True if the data directory was created at this startup.
     pub new_disk: bool,
     /// Enables both pre-vote (thesis §9.6) and check-quorum (thesis §6.2). The paper's protocol has neither.
     pub pre_vote: bool,
@@ -97,7 +103,8 @@ pub struct Config {
     pub heartbeat_interval: Duration,
     /// The settings, for the START line.
     pub settings: StartSettings,
-    /// Normally [`Paper`](super::rules::Paper). The simulation replaces a rule to plant a bug.
+    /// The conditions of Figure 2. A real node uses the correct ones, [`Paper`](super::rules::Paper). The simulation
+    /// replaces one to inject a bug.
     pub rules: &'static dyn Rules,
 }
 
@@ -110,8 +117,9 @@ pub enum State {
     Leader(Leader),
 }
 
-/// The replies in one election or pre-vote. Pre-votes and replies from older terms never count in an election. A late
-/// pre-vote can count in the next pre-vote of the same term, which at worst causes an unnecessary election.
+/// The replies in one election or pre-vote. An election never counts pre-votes, or replies from older terms. A delayed
+/// pre-vote reply can be counted when the pre-vote is retried in the same term. At worst, that causes an unnecessary
+/// election.
 #[derive(Clone, Debug)]
 pub struct Tally {
     /// For each node that has replied, whether it granted its vote.
@@ -163,13 +171,15 @@ pub struct IncomingSnapshot {
     pub pending_chunk_end: Option<u64>,
 }
 
-/// The state of the file `committed` (`saved_commit.rs`).
+/// What this node knows from the file `committed`, in which it saves its last committed entry (`saved_commit.rs`).
 #[derive(Clone, Debug)]
 pub enum SavedCommit {
     /// There is no usable file, and the node has not caught up with a leader yet.
     Unknown,
-    /// The log is committed up to this index. It may be ahead of the commit index, and no leader may overwrite it.
+    /// The log is committed up to this index, so no leader may overwrite those entries. After a restart, this index may
+    /// be ahead of `commit_index`.
     Through(Index),
+    /// The log has lost the saved entry.
     Missing(MissingEntry),
 }
 
@@ -181,16 +191,17 @@ pub struct MissingEntry {
     pub checksum: u32,
     /// The peers whose last vote request shows that they lack the entry too.
     pub peers_without: BTreeSet<NodeId>,
+    /// True once the error about this entry has been printed.
     pub is_logged: bool,
 }
 
-/// Bugs that the simulation plants by changing the state before or after a step.
+/// Bugs that the simulation injects by changing the state before or after a step.
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/simulation/planted.rs"]
 mod planted;
 
-/// Hashes the state that determines a node's behaviour, so that the exhaustive search can compare nodes.
+/// Hashes the state that determines a node's behaviour, so that the tests' state-space search can detect equal states.
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/search/likeness.rs"]
@@ -198,7 +209,7 @@ mod likeness;
 
 impl Raft {
     /// Creates a follower (§5.2) from the state on disk. `snapshot` covers the log up to its base, and must already be
-    /// loaded into the state machine. The [`Ready`] logs the START line, and starts the election timer.
+    /// loaded into the state machine. The returned [`Ready`] prints the START line, and starts the election timer.
     pub fn new(
         config: Config,
         mut persistent: Persistent,
@@ -207,6 +218,7 @@ impl Raft {
     ) -> (Raft, Ready) {
         let base = persistent.base;
         assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
+        // `Hello` is this node's handshake line. `since` stays zero unless the node has rejoined after losing its data.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
         let mut raft = Raft {
@@ -276,7 +288,7 @@ impl Raft {
         self.window = window;
     }
 
-    /// Sets the time at which the election timer will fire, or `None` if it is stopped. Only log lines use it.
+    /// Sets the time at which the election timer will fire, or `None` if it is stopped. It is used only for printing.
     pub fn set_election_deadline(&mut self, deadline: Option<Duration>) {
         self.output.election_deadline = deadline;
     }
@@ -318,7 +330,7 @@ impl Raft {
         }
     }
 
-    /// Converts to any role but follower, and logs the change. A repeated pre-vote is logged as a retry.
+    /// Converts to any role but follower, and reports the change. A repeated pre-vote is reported as a retry.
     pub(super) fn change_role(&mut self, state: State, why: Reason) {
         let from = self.role();
         self.state = state;

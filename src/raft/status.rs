@@ -23,7 +23,8 @@ impl Raft {
         if let State::Leader(leader) = &self.state { leader.indexes() } else { Vec::new() }
     }
 
-    /// Returns the nodes that this node does not trust, with the reason.
+    /// Returns the nodes whose data this node does not trust, with the reason. An example is a node that has lost its
+    /// data directory. The list includes this node itself if its log has diverged from the leader's.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
         let mut nodes = self.trust.untrusted(self.log.disk_entries());
         if self.diverged_at.is_some() {

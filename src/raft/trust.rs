@@ -1,8 +1,12 @@
 //! Extension: nodes that return with an empty or different disk. The Raft paper assumes that disks are never lost.
 //!
 //! Such a node has forgotten its votes and entries, so it could vote twice in a term, or help to elect a leader that
-//! lacks a committed entry. [`crate::trust`] tracks the id of each node's disk, and decides whom to trust. This file
-//! applies those decisions to the algorithm.
+//! lacks a committed entry.
+//!
+//! Each data directory (*disk*) therefore has a random id, which the node sends in its handshake line (`Hello`). The
+//! leader *registers* these ids in log entries. From then on, a node is *trusted* only with its registered disk, and is
+//! ignored otherwise. An operator can *readmit* it, which registers its new disk. [`crate::trust`] decides whom to
+//! trust, and this file applies those decisions to the algorithm.
 
 use super::ready::Refusal;
 use super::state::{Raft, State};
@@ -18,12 +22,14 @@ impl Raft {
         self.trust.hello()
     }
 
+    /// Returns the cluster id and the registered disks, according to the committed entries.
     pub fn identity(&self) -> &Identity {
         self.trust.identity()
     }
 
-    /// Returns the disk of the peer process that this node's replies are meant for, or `None` if no trusted process of
-    /// the peer has connected yet. A process with another disk must not receive those replies.
+    /// Returns the disk with which `peer` was last trusted, or `None` if it has not connected with a trusted disk yet.
+    /// This node's replies are meant for that process. If the peer has restarted with another disk, it must not receive
+    /// them.
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.trust.last_trusted_disk_of(peer)
     }
@@ -35,7 +41,8 @@ impl Raft {
         match self.trust.check_sender(from, message, self.log.disk_entries()) {
             Standing::Trusted => true,
             Standing::Replaced => {
-                // The peer has returned with another disk. A vote for the old process must not elect the new one.
+                // The peer has returned with another disk. Drop the queued replies to it, because a vote for the old
+                // process must not elect the new one.
                 self.ready.messages.retain(|(to, message)| *to != node || message.body.kind() != Kind::Answer);
                 true
             }
@@ -73,15 +80,17 @@ impl Raft {
         }
     }
 
-    /// Checks that this node's disk allows it to vote in `term`, for itself or for another node.
+    /// Checks that this node may vote in `term`, for itself or for another node. It may not if its disk is untrusted,
+    /// or was readmitted in that term or a later one: it may already have voted with the lost disk.
     fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
         self.trust.may_vote_in(term, self.log.disk_entries())
     }
 
-    /// Denies a vote that is unsafe because this node has lost its disk, or a committed entry (`missing_entry.rs`).
+    /// Denies a vote that is unsafe because this node has lost its disk, or has lost a committed entry
+    /// (`missing_entry.rs`).
     ///
-    /// `disk` is the disk with which this node was readmitted, according to the candidate. If it is the current disk,
-    /// this node may vote even before it has received the readmission.
+    /// `readmitted_disk` is the disk with which this node was readmitted, according to the candidate. If it is the
+    /// current disk, this node may vote even before it has received the entry that readmits it.
     pub(super) fn check_vote_after_data_loss(
         &self,
         term: Term,
@@ -99,8 +108,8 @@ impl Raft {
         self.missing_entry().is_some() || self.check_may_vote(self.current_term() + 1).is_err()
     }
 
-    /// Handles an election timeout without an election. The leader seems to be down, so clients are no longer
-    /// redirected to it.
+    /// Handles an election timeout on a node that has lost data, and so must not start an election. The leader seems to
+    /// be down, so the node forgets it, and no longer redirects clients to it.
     pub(super) fn wait_for_recovery(&mut self) {
         self.reset_election_timer();
         if self.missing_entry().is_some() {
@@ -129,7 +138,7 @@ impl Raft {
         self.append_internal_entry(command, Source::NamesDisks);
     }
 
-    /// Handles a client's request to trust `node` again, with its current disk.
+    /// Handles a client's request to trust `node` again, with its current disk. `token` identifies the request.
     pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
         let refusal = match self.trust.readmission(node, is_leader, self.log.disk_entries()) {
@@ -156,7 +165,7 @@ impl Raft {
         }
     }
 
-    /// Adopts the cluster id and the trusted disks from committed entries, or from an installed snapshot.
+    /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
     pub(super) fn update_identity(&mut self, identity: Identity) {
         let Some(readmitted) = self.trust.update_identity(identity, self.log.disk_entries()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));

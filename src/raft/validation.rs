@@ -1,6 +1,6 @@
 //! Extension: rejects messages that no correct node can send. The Raft paper assumes that there are none.
 //!
-//! Anybody can type a line into a node's port. A message that would break an invariant is logged and ignored.
+//! Anybody can connect to a node's port and type a message. One that would break an invariant is reported and ignored.
 
 use super::state::{Raft, State};
 use crate::types::message::{Body, Message};
@@ -11,13 +11,16 @@ use crate::types::{Entry, EntryId, Hello, NodeId, Term};
 const MAX_TERM_JUMP: Term = 1_000_000_000;
 
 impl Raft {
-    /// Passes a message on to `on_message` if its sender is a trusted peer, and its term is plausible.
+    /// Passes a message on to `on_message` if its term is plausible, and its sender is a trusted peer. A peer is
+    /// trusted unless its handshake (`hello`) shows that it has lost its data, or belongs to another cluster
+    /// (`trust.rs`).
     pub(super) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
             return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
         }
         let trusted = self.check_sender(hello, Some(&message));
+        // `heeds` returns `None` for an untrusted sender. It is a rule so that tests can replace it with a bug.
         let Some(message) = self.config.rules.heeds(message, trusted) else { return };
         if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
             return self.report_error(format!(
@@ -27,12 +30,13 @@ impl Raft {
             ));
         }
         match message.body {
+            // The peer refuses this node's data directory or log. This notice bypasses Raft's term check.
             Body::Refused { disk } => self.on_refused(from, disk),
             _ => self.on_message(from, message),
         }
     }
 
-    /// Returns false unless the indexes are consecutive, and the terms never decrease or exceed the current term.
+    /// Returns true if the indexes are consecutive, and the terms neither decrease nor exceed the current term.
     pub(super) fn validate_entries(&mut self, leader: NodeId, mut prev: EntryId, entries: &[Entry]) -> bool {
         let term = self.current_term();
         for &Entry { id, .. } in entries {
@@ -45,7 +49,8 @@ impl Raft {
         true
     }
 
-    /// Returns false if this is a reply to an AppendEntries that this leader cannot have sent.
+    /// Returns false if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its
+    /// round is too high. The round is a counter that each AppendEntries carries, and that the reply echoes.
     pub(super) fn validate_reply(&mut self, from: NodeId, body: &Body) -> bool {
         let State::Leader(leader) = &self.state else { return true };
         let (last, last_round) = (self.log.last().index, leader.round);

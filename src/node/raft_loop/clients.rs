@@ -1,5 +1,8 @@
-//! Sends the raft loop's replies to the client connections, and logs the CLIENT lines. [`crate::requests`] builds the
-//! replies.
+//! Sends the raft loop's replies to the client connections, and logs the CLIENT lines, which describe client requests.
+//!
+//! [`crate::requests`] builds the replies, and its module `questions` builds those to read-only requests. An `Answer`
+//! is one line of a reply, and a `Reply::Page` has several lines. A `Response` is an `Answer` together with its
+//! recipient and its log line. A `Fact` is the content of a log line.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +24,11 @@ use crate::wire::client::{Answer, Request};
 pub struct Clients {
     /// The connections with buffered replies.
     unflushed: Vec<Arc<ReplyWriter>>,
-    /// True if the last flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections.
+    /// True if the last flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections. With that many clients, the
+    /// loop collects their appends into larger disk writes (`group_commit.rs`).
     pub needs_group_commit: bool,
     lines: ClientLineLimiter,
+    /// Serves the reads that this node answers from its own state, without contacting the leader.
     pub local_reads: LocalReads,
     random: Random,
 }
@@ -51,8 +56,10 @@ impl Clients {
     /// Answers a read-only request from the current state.
     pub fn answer_query(&mut self, request: &Request, to: ReplyTo, replica: &Replica) {
         let reply = match request {
+            // A new session id, which the client attaches to its writes so that retries are not applied twice.
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
             Request::Status => Answer::Status(Box::new(replica.status())).into(),
+            // A linearizable read, which the algorithm has already confirmed.
             read if read.is_read() => Reply::Page(questions::page(read, &replica.store, replica.time_since_contact())),
             _ if replica.node.is_rejected() => Answer::not_ready("a majority of the nodes rejects it").into(),
             local => {
@@ -62,7 +69,8 @@ impl Clients {
         self.reply(to, reply);
     }
 
-    /// Sends a reply. Replies to writes are buffered until [`Clients::flush_replies`].
+    /// Sends a reply. A reply that the raft loop writes to the socket itself is buffered until
+    /// [`Clients::flush_replies`].
     pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
         match to {
             // This fails only if the connection is closed.
@@ -91,8 +99,8 @@ impl Clients {
         }
     }
 
-    /// Logs a committed entry that changes nothing, such as a retry. Like its COMMIT line, this is not rate-limited
-    /// unless standard output is behind.
+    /// Logs that a committed entry had no effect, for example because it is a duplicate. Like the entry's COMMIT line,
+    /// this line is not rate-limited unless standard output cannot keep up.
     pub fn report_skipped(&mut self, entry: &Entry, applied: Applied, replica: &Replica) {
         let Some(reason) = applied.skip_reason().filter(|_| entry.id.index > replica.committed_at_start) else {
             return;
@@ -109,7 +117,7 @@ impl Clients {
     }
 
     /// Logs all counts of suppressed lines now, with the term and role from before the last step. Call it when the role
-    /// changes: a leader must not log "redirected to node_3".
+    /// changes. Otherwise a follower's "redirected to node_3" could appear later, with the role LEADER.
     pub fn flush_suppressed(&mut self, replica: &Replica) {
         for text in self.lines.flush() {
             replica.report_before_step(Fact::Client { text });

@@ -1,5 +1,14 @@
 //! The raft loop's part of log compaction (§7): it rotates the log file, and handles the results of the snapshot
 //! thread. The loop itself only writes one small file, renames files, and syncs the directory.
+//!
+//! To *rotate* is to continue the write-ahead log in a new file. The types from `crate::disk` are stages of a snapshot:
+//!
+//! - This node's own: `Sealed` is the job that writes it, `Made` is the finished temporary file, and `Published` is the
+//!   result of making that file the current snapshot.
+//! - A leader's: `Receiver` writes its chunks, `Received` is the result for one chunk, and `Stored` is the complete
+//!   file.
+//!
+//! A `Store` is the state machine, and a `Fact` is the content of a line that the node prints.
 
 use std::sync::Arc;
 
@@ -21,13 +30,14 @@ pub struct Compaction {
     jobs: Arc<Queue<Job>>,
     /// The log is compacted only when it is larger than this.
     min_log_bytes: u64,
+    /// True while the snapshot thread is writing a snapshot of this node's state.
     is_writing: bool,
     /// The snapshot whose file is being verified.
     verifying: Option<SnapshotMeta>,
     /// The current snapshot, for followers that need it.
     file: Option<Arc<SnapshotFile>>,
-    /// The complete snapshots received in this iteration. There is more than one only if the leader changed while the
-    /// snapshot thread was busy.
+    /// The complete snapshots received in this iteration of the raft loop. There is more than one only if the leader
+    /// changed while the snapshot thread was busy.
     received: Vec<Stored>,
     /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
     installed_store: Option<Store>,
@@ -74,11 +84,13 @@ impl Compaction {
     pub fn compact_if_due(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
         let Replica { raft, wal, store, .. } = &*replica;
         let files = LogFiles { grown_bytes: wal.grown_bytes(), limit: self.min_log_bytes };
-        // After a restart, applying the log takes many steps. A new file would have to repeat the unapplied entries.
+        // After a restart, applying the log takes many steps. Wait until that is done, because rotating copies all
+        // unapplied entries to the new file.
         let is_applying = store.last_applied() < raft.commit_index();
         if self.is_writing || is_applying || raft.snapshot_due(&files).is_none() {
             return Ok(());
         }
+        // `on_verified` has dropped a corrupt snapshot file, so a new one is needed even if it frees no space.
         let is_damaged = self.file.is_none() && raft.snapshot().is_some();
         let snapshot_bytes = self.file.as_ref().map_or(0, |file| file.meta().bytes);
         if is_damaged || frees_enough(snapshot_bytes + wal.log_bytes(), store.strings().bytes()) {
@@ -113,7 +125,8 @@ impl Compaction {
         }
     }
 
-    /// Logs a full disk, and keeps the old log files. Any other error is fatal.
+    /// Handles a failure to write a snapshot. A full disk is only reported, and the old log files are kept. Any other
+    /// error is fatal.
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
         self.is_writing = false;
         let DiskError { path, what, no_room: true, .. } = error else { return Err(error) };
@@ -131,11 +144,13 @@ impl Compaction {
         }
     }
 
-    /// Replaces the snapshot if it is corrupt, and is still the current one.
+    /// Handles the result of `verify`. Writes a new snapshot if the verified one is corrupt, and is still the current
+    /// one.
     fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica) -> Result<(), DiskError> {
         match self.verifying.take().zip(result.err()) {
             Some((meta, why)) if self.file(meta).is_some() => {
-                // Stop sending it, so that followers do not keep rejecting it if the disk is too full for a new one.
+                // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise
+                // receive and reject the corrupt one again and again.
                 self.replace_file(None);
                 let text = format!(
                     "the snapshot on this node's disk is damaged: {why}; writing a new one from memory. Do not \
@@ -148,7 +163,8 @@ impl Compaction {
         }
     }
 
-    /// Sends a chunk to a follower, unless its snapshot has been replaced. The leader then restarts with the new one.
+    /// Sends a chunk to a follower. Drops the chunk if its snapshot has been replaced, because the algorithm then
+    /// restarts the transfer with the new snapshot.
     pub fn send_chunk(&self, chunk: SendChunk, node: &Shared) {
         if let (Some(link), Some(file)) = (node.links.get(&chunk.to), self.file(chunk.meta)) {
             link.send_chunk(file.clone(), chunk);
@@ -163,7 +179,8 @@ impl Compaction {
         }
     }
 
-    /// Converts the result of storing a chunk to an input. The last chunk also completes the verification.
+    /// Converts the result of storing a chunk to an input. After the last chunk, also checks that the snapshot contains
+    /// everything that this node has committed.
     fn on_chunk_stored(&mut self, meta: SnapshotMeta, received: Received, replica: &Replica) -> Input {
         match received {
             Received::Through(through) => Input::ChunkStored { meta, through },
@@ -217,7 +234,8 @@ impl Compaction {
     }
 }
 
-/// Continues the log in a new file. Returns a copy of the state machine for the snapshot. The copy shares all strings.
+/// Continues the log in a new file. Returns the job that writes the snapshot, with a copy of the state machine. That
+/// copy is cheap, because it shares its strings with the original.
 fn rotate_log(replica: &mut Replica) -> Result<Sealed, DiskError> {
     let (opening, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
     replica.write(replica.status(), |wal| wal.rotate(&opening, store))

@@ -1,7 +1,7 @@
 //! Logs the heartbeats that a leader sends between its regular ones, mostly to confirm a read (thesis §6.4).
 //!
-//! They also reset the followers' election timers. Without these lines, `no heartbeat for 6.768 s` would contradict the
-//! timestamps before it.
+//! Such heartbeats also reset the followers' election timers. If they were not logged, a later message such as
+//! `no heartbeat for 6.768 s` would not match the timestamp of the last logged heartbeat.
 
 use crate::event::Fact;
 use crate::raft::Raft;
@@ -9,9 +9,11 @@ use crate::raft::ready::Input;
 use crate::types::Role;
 use crate::types::message::Body;
 
-/// Returns the log line if `input` is an extra heartbeat, or causes one. Call it before the step.
+/// Returns the content of the log line (a `Fact`) if `input` is an extra heartbeat, or causes one. Call it before
+/// passing `input` to [`Raft::step`].
 pub fn log_line(raft: &Raft, input: &Input) -> Option<Fact> {
     match (raft.role(), input) {
+        // `hello().size` is the number of nodes. A single node sends no heartbeats.
         (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => {
             Some(Fact::Client { text: "read: sending an extra heartbeat to check that it is still the leader".into() })
         }

@@ -1,4 +1,7 @@
-//! The loop's part of fault injection: the FAULT lines and the timers. `node/faults` does the rest.
+//! The raft loop's part of fault injection: it logs the FAULT lines, and controls the timers. `node/faults` does the
+//! rest.
+//!
+//! An `Answer` is a reply to a client, and a `Fact` is the content of a log line.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -29,12 +32,15 @@ impl RaftLoop {
             Fault::Timeout => self.step(vec![Input::ElectionTimeout])?,
             Fault::Timer { runs: false } => self.timers.stop(self.node.clock.now()),
             Fault::Timer { runs: true } | Fault::Heal => self.timers.resume(self.node.clock.now()),
+            // `faults::inject` below handles these.
             Fault::Cut { .. } | Fault::Delay { .. } | Fault::Loss { .. } | Fault::Held { .. } => {}
             Fault::Pause { .. } | Fault::Crash { .. } => {}
         }
         self.node.timers_running.store(self.timers.is_running(), Relaxed);
+        // A fault that blocks this thread, such as a pause, returns the line to log when it is over.
         let end_text = faults::inject(&self.node, fault, |answer| self.clients.reply(reply, answer));
         end_text.into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
+        // Some faults change the limits on the size and number of messages in flight.
         self.replica.raft.set_window(faults::window(&self.node));
         Ok(())
     }

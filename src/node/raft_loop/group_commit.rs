@@ -1,5 +1,5 @@
-//! Group commit: with many clients, new appends wait briefly until the previous batch is committed. A larger batch
-//! needs fewer syncs and messages per entry.
+//! Group commit: with many clients, new appends wait briefly until the earlier entries are committed. They are then
+//! written and sent together, which needs fewer syncs and messages per entry.
 
 use std::time::Instant;
 
@@ -8,7 +8,9 @@ use crate::disk::DiskError;
 use crate::node::limits::GROUP_COMMIT_DELAY;
 
 impl RaftLoop {
-    /// Collects more appends until [`GROUP_COMMIT_DELAY`] after `started` at most. Other inputs are handled meanwhile.
+    /// Collects more appends in `work`, and handles all other inputs meanwhile. Returns once the whole log is
+    /// committed, and at the latest [`GROUP_COMMIT_DELAY`] after `started_at`. Does not wait if there are only a few
+    /// clients.
     pub(super) fn collect_appends(&mut self, work: &mut Work, started: Instant) -> Result<(), DiskError> {
         let (deadline, mut is_done) = (started + GROUP_COMMIT_DELAY, work.appends.is_empty());
         while !is_done {

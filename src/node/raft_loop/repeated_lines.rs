@@ -1,4 +1,5 @@
-//! Rate-limits the CLIENT and ERROR lines that repeat, and logs how often they occurred.
+//! Rate-limits the CLIENT and ERROR log lines that repeat, and logs how often they occurred. A `Fact` is the content of
+//! a log line.
 
 use super::RaftLoop;
 use crate::event::Fact;
@@ -24,7 +25,8 @@ impl RaftLoop {
         }
     }
 
-    /// Logs the counts at once if the last step has changed the term, the role or the leader.
+    /// Logs the counts of suppressed CLIENT lines at once if the last step has changed the term, the role or the
+    /// leader. If they were logged later, they would appear with the wrong term or role.
     pub(super) fn flush_outdated_lines(&mut self, before: &NodeStatus) {
         let raft = &self.replica.raft;
         if (raft.current_term(), raft.role(), raft.leader()) != (before.term, before.role, before.leader) {
@@ -32,8 +34,10 @@ impl RaftLoop {
         }
     }
 
-    /// Sends a refusal to a client. Its CLIENT line shows the role at the end of the step, and is omitted if that role
-    /// contradicts the refusal.
+    /// Tells a client that its request, identified by `token`, has failed.
+    ///
+    /// The CLIENT line for this shows the node's role at the end of the step. If the leader has changed since the
+    /// refusal, the line would contradict that role, and is omitted.
     pub(super) fn refuse(&mut self, token: Token, refusal: Refusal) {
         let is_current = refusal.agrees_with(self.replica.raft.leader());
         let response = self.requests.refused(token, refusal);

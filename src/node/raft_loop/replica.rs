@@ -1,4 +1,8 @@
 //! The state that the raft loop owns: the algorithm, the write-ahead log and the state machine.
+//!
+//! A *step* is one call of [`Raft::step`]. An `Event` is a line that the node prints, and a `Fact` is its content.
+//! `Fact::Disk` is a notice about storage or slow output. `node.log` prints the lines, while `raft.log()` is the
+//! replicated log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,13 +35,13 @@ pub struct Replica {
     on_disk: (Term, Role),
     meter: LoadMeter,
     slow_sync: SlowSyncWarning,
-    /// The index in the file `committed`.
+    /// The index in the file `committed`, which keeps the last committed entry across restarts.
     saved_commit: Index,
-    /// True while standard output is behind, so that consecutive entries share a line.
+    /// True while standard output cannot keep up. Consecutive entries are then printed as one range, in a single line.
     pub uses_ranges: bool,
-    /// An earlier run of this node has applied and logged the entries up to this index.
+    /// An earlier run of this node has applied and printed the entries up to this index.
     pub committed_at_start: Index,
-    /// Detects a high rate of extra heartbeats.
+    /// Detects a high rate of extra heartbeats, which a leader sends between its regular ones to confirm reads.
     extra_heartbeats: Burst,
 }
 
@@ -45,11 +49,11 @@ pub struct Replica {
 struct LoadMeter {
     /// The start of the current interval.
     started_at: Duration,
-    /// The total number of entries written at that time.
+    /// The total number of entries written at `started_at`.
     entries: u64,
-    /// The longest inbox in the current interval.
+    /// The maximum length of the raft loop's inbox in the current interval.
     max_queue_len: u64,
-    /// The entries per second and the longest inbox in the previous interval.
+    /// The entries per second and the maximum inbox length in the previous interval.
     previous: (u64, u64),
 }
 
@@ -110,10 +114,12 @@ impl Replica {
         ready
     }
 
-    /// Adds the line to a step that has logged nothing else, unless extra heartbeats arrive at a high rate.
+    /// Adds the line for an extra heartbeat to a step that has no other lines, unless these heartbeats come at a high
+    /// rate.
     fn report_extra_heartbeat(&mut self, fact: Fact, ready: &mut Ready) {
         let (at, term, role) = (self.stepped_at, self.raft.current_term(), self.raft.role());
-        // A follower has ignored the message if its sender is not trusted.
+        // If a follower's last contact with its leader is not now, it has ignored the heartbeat, for example because
+        // the sender has lost its data. Print nothing in that case.
         if !ready.events().is_empty()
             || role == Role::Follower && self.raft.time_since_contact() != Some(Duration::ZERO)
         {
@@ -125,7 +131,7 @@ impl Replica {
         }
     }
 
-    /// Merges the lines of consecutive entries while standard output is behind, and logs when that starts and ends.
+    /// Merges the lines of consecutive entries while standard output cannot keep up. Reports when that starts and ends.
     fn use_ranges_if_needed(&mut self, ready: &mut Ready) {
         let needs_ranges = self.node.log.needs_ranges(self.uses_ranges, ready.events().len());
         if std::mem::replace(&mut self.uses_ranges, needs_ranges) != needs_ranges {
@@ -140,7 +146,7 @@ impl Replica {
         }
     }
 
-    /// Runs `write`, which blocks on the disk. If it is slow, `status` requests are answered with the given status.
+    /// Runs `write`, which blocks on the disk. If it is slow, other threads answer `status` requests with `status`.
     pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
         unpoisoned(self.node.current_sync.lock()).begin(self.node.clock.now(), status);
         let result = write(&mut self.wal);
@@ -149,7 +155,8 @@ impl Replica {
         result
     }
 
-    /// Logs a warning if a sync was slow. Call it between steps, because the lines of a step may have an older term.
+    /// Prints a warning if a sync was slow. Call it only between steps. The warning shows the current term, so it must
+    /// not come before a step's pending lines, which may show an older term.
     pub fn warn_of_slow_sync(&mut self) {
         if let Some(text) = self.slow_sync.take(self.node.clock.now()) {
             self.report(Fact::Disk { text });
@@ -164,6 +171,7 @@ impl Replica {
     /// Updates the file `committed`, for the next startup.
     pub fn save_commit(&mut self) {
         if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.saved_commit) {
+            // `LogEnd` is an entry's id together with the checksum (`sum`) of the log up to that entry.
             self.wal.save_commit(LogEnd { last, sum: self.raft.log().sum(last.index) });
             self.saved_commit = last.index;
         }
@@ -173,13 +181,13 @@ impl Replica {
         self.log(fact, self.node.clock.now(), (self.raft.current_term(), self.raft.role()));
     }
 
-    /// Logs a line with the term and role that are on disk. After a failed write the algorithm is ahead of the disk,
+    /// Prints a line with the term and role that are on disk. After a failed write the algorithm is ahead of the disk,
     /// and a line must not show state that a restart will lose.
     pub fn report_on_disk(&self, fact: Fact) {
         self.log(fact, self.node.clock.now(), self.on_disk);
     }
 
-    /// Logs a line that precedes those of the last step. Call it before that step is synced.
+    /// Prints a line that precedes those of the last step. Call it before that step is synced.
     pub fn report_before_step(&self, fact: Fact) {
         self.log(fact, self.stepped_at, self.on_disk);
     }

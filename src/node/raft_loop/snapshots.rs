@@ -11,12 +11,14 @@ use crate::node::threads;
 use crate::types::message::StoreChunk;
 
 pub enum Job {
-    /// At most one is queued at a time.
+    /// Writes a snapshot of this node's state. `Sealed` holds a copy of the state machine, and its `make` writes the
+    /// file. At most one such job is queued at a time.
     Write(Sealed),
+    /// Stores a chunk of a leader's snapshot.
     Store(StoreChunk),
-    /// At most one is queued at a time.
+    /// Checks a snapshot file for corruption. At most one such job is queued at a time.
     Verify(Arc<SnapshotFile>),
-    /// A value that is slow to drop, such as a large collection or the last handle to a deleted file.
+    /// Drops a value that is slow to drop, such as a large collection or the last handle to a deleted file.
     Drop(Box<dyn Send>),
 }
 
@@ -28,7 +30,8 @@ impl Job {
     }
 }
 
-/// Starts the thread `snapshots`, and returns its job queue. It reports results as [`Incoming::Snapshot`].
+/// Starts the thread `snapshots`, and returns its job queue. The thread stores a leader's chunks with `chunk_writer`,
+/// and sends its results to `inbox` as [`Incoming::Snapshot`].
 pub fn start(mut receiver: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(SNAPSHOT_JOBS, SNAPSHOT_JOB_BYTES, Job::weight));
     let worker_jobs = jobs.clone();
