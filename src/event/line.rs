@@ -8,7 +8,9 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
-use super::template::{Part, known, literal, one_of, parts, put, take};
+use super::template::{
+    TemplateField, consume_literal, consume_one_of, consume_value, parse_template, template_fields, write_template,
+};
 use crate::event::{Event, Fact, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
@@ -30,7 +32,7 @@ struct Columns {
 /// Generates the formatter and the parser from a table. Each row has a topic, a variant of [`Fact`], and the template
 /// of its text. START has no row, because it has optional parts.
 macro_rules! facts {
-    ($($topic:literal $fact:ident $fields:tt = [$($piece:tt)+];)+) => {
+    ($($topic:literal $fact:ident $fields:tt = [$($element:tt)+];)+) => {
         impl Fact {
             /// Returns the event type, as printed in the TOPIC column.
             pub fn topic(&self) -> &'static str {
@@ -41,29 +43,29 @@ macro_rules! facts {
                 }
             }
 
-            fn put(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            fn write_to(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
-                    Fact::Start { .. } => self.put_start(columns, f)?,
+                    Fact::Start { .. } => self.write_start(columns, f)?,
                     $(Fact::$fact $fields => {
-                        put!(f columns: $($piece)+);
+                        write_template!(f columns: $($element)+);
                     })+
                 }
                 Ok(())
             }
 
             /// Parses a fact, using the first row that matches. Also returns the row number, where START is row 0.
-            fn take(topic: &str, text: &str, columns: Columns) -> Option<(usize, Fact)> {
+            fn parse(topic: &str, text: &str, columns: Columns) -> Option<(usize, Fact)> {
                 if topic == "START" {
-                    return Some((0, Fact::take_start(columns, &mut &*text)?));
+                    return Some((0, Fact::parse_start(columns, &mut &*text)?));
                 }
                 let row = 0;
                 $(
                     let row = row + 1;
-                    let read = |text: &mut &str| {
-                        take!(text columns: $($piece)+);
+                    let parse_row = |text: &mut &str| {
+                        parse_template!(text columns: $($element)+);
                         text.is_empty().then_some(Fact::$fact $fields)
                     };
-                    if topic == $topic && let Some(fact) = read(&mut &*text) {
+                    if topic == $topic && let Some(fact) = parse_row(&mut &*text) {
                         return Some((row, fact));
                     }
                 )+
@@ -73,7 +75,7 @@ macro_rules! facts {
 
         /// The variant name of each row, in table order.
         #[cfg(test)]
-        const ROWS: &[&str] = &[$(stringify!($fact)),+];
+        const ROW_NAMES: &[&str] = &[$(stringify!($fact)),+];
     };
 }
 
@@ -109,45 +111,45 @@ facts! {
     "ERROR" Error { text } = [text];
 }
 
-parts! {
-    PeerState: "{}" |text| one_of(text, &PeerState::ALL, PeerState::name);
+template_fields! {
+    PeerState: "{}" |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
 }
 
 /// The pre-vote flag: `pre-vote ` if set, otherwise empty.
-impl Part for bool {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for bool {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if *self { "pre-vote " } else { "" })
     }
 
-    fn take(text: &mut &str) -> Option<bool> {
-        Some(literal(text, "pre-vote ").is_some())
+    fn parse_from(text: &mut &str) -> Option<bool> {
+        Some(consume_literal(text, "pre-vote ").is_some())
     }
 }
 
-impl Part for Reason {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_string().put(f)
+impl TemplateField for Reason {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_string().write_to(f)
     }
 
-    fn take(text: &mut &str) -> Option<Reason> {
-        String::take(text).map(Reason::from)
+    fn parse_from(text: &mut &str) -> Option<Reason> {
+        String::parse_from(text).map(Reason::from)
     }
 }
 
 /// `node_2, node_3`, or `nobody`
-impl Part for Vec<NodeId> {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for Vec<NodeId> {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = self.iter().map(NodeId::to_string).collect();
         if names.is_empty() { f.write_str("nobody") } else { f.write_str(&names.join(", ")) }
     }
 
-    fn take(text: &mut &str) -> Option<Vec<NodeId>> {
-        if literal(text, "nobody").is_some() {
+    fn parse_from(text: &mut &str) -> Option<Vec<NodeId>> {
+        if consume_literal(text, "nobody").is_some() {
             return Some(Vec::new());
         }
-        let mut nodes = vec![NodeId::take(text)?];
-        while literal(text, ", ").is_some() {
-            nodes.push(NodeId::take(text)?);
+        let mut nodes = vec![NodeId::parse_from(text)?];
+        while consume_literal(text, ", ").is_some() {
+            nodes.push(NodeId::parse_from(text)?);
         }
         Some(nodes)
     }
@@ -155,42 +157,42 @@ impl Part for Vec<NodeId> {
 
 /// The log entry that readmits a node after it lost its data, and the node's new disk:
 /// `12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
-impl Part for (EntryId, DiskId) {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (by, disk) = self;
-        write!(f, "{by} with disk {disk}: its votes count from t{} on", by.term + 1)
+impl TemplateField for (EntryId, DiskId) {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (entry, disk) = self;
+        write!(f, "{entry} with disk {disk}: its votes count from t{} on", entry.term + 1)
     }
 
-    fn take(text: &mut &str) -> Option<(EntryId, DiskId)> {
-        take!(text (): by " with disk " disk ": its votes count from t" term " on");
+    fn parse_from(text: &mut &str) -> Option<(EntryId, DiskId)> {
+        parse_template!(text (): entry " with disk " disk ": its votes count from t" term " on");
         // The parsed term is not checked here, because `Event::from_str` formats the event again and compares the
         // lines.
         let _: Term = term;
-        Some((by, disk))
+        Some((entry, disk))
     }
 }
 
 /// The rest of the line, which may end with `, disk 9f3a01c2d4e5f607`.
-impl Part for (Reason, Option<DiskId>) {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.put(f)?;
+impl TemplateField for (Reason, Option<DiskId>) {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.write_to(f)?;
         self.1.map_or(Ok(()), |disk| write!(f, ", disk {disk}"))
     }
 
-    fn take(text: &mut &str) -> Option<(Reason, Option<DiskId>)> {
-        let disk = text.rsplit_once(", disk ").and_then(|(words, disk)| Some((words, DiskId(hex(disk, 16)?))));
-        let (mut words, disk) = disk.map_or((*text, None), |(words, disk)| (words, Some(disk)));
+    fn parse_from(text: &mut &str) -> Option<(Reason, Option<DiskId>)> {
+        let disk = text.rsplit_once(", disk ").and_then(|(reason, disk)| Some((reason, DiskId(hex(disk, 16)?))));
+        let (mut reason, disk) = disk.map_or((*text, None), |(reason, disk)| (reason, Some(disk)));
         *text = "";
-        Some((Reason::take(&mut words)?, disk))
+        Some((Reason::parse_from(&mut reason)?, disk))
     }
 }
 
 impl Fact {
     /// Formats the text of START: the settings, then the contents of the data directory. Absent parts are omitted.
-    fn put_start(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_start(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Fact::Start { size, settings, new_disk, snapshot, last, sum, disk } = self else { return Ok(()) };
-        put!(f columns: [node] " of " size ", ");
-        settings.to_string().put(f)?;
+        write_template!(f columns: [node] " of " size ", ");
+        settings.to_string().write_to(f)?;
         match disk {
             Some(disk) if *new_disk => write!(f, ", new disk {disk}")?,
             _ => f.write_str(if *new_disk { ", new disk" } else { "" })?,
@@ -206,30 +208,30 @@ impl Fact {
         disk.filter(|_| !new_disk).map_or(Ok(()), |disk| write!(f, ", disk {disk}"))
     }
 
-    fn take_start(columns: Columns, text: &mut &str) -> Option<Fact> {
-        take!(text columns: [node] " of " size ", ");
+    fn parse_start(columns: Columns, text: &mut &str) -> Option<Fact> {
+        parse_template!(text columns: [node] " of " size ", ");
         let (mut new_disk, mut disk) = (false, None);
         let (mut snapshot, mut last) = (EntryId::ZERO, EntryId::ZERO);
         let mut sum = 0;
         // Parse the optional parts from the end, until only the settings remain.
         while let Some((before, mut part)) = text.rsplit_once(", ") {
             let part = &mut part;
-            if literal(part, "new disk").is_some() {
+            if consume_literal(part, "new disk").is_some() {
                 new_disk = true;
-                disk = if literal(part, " ").is_some() { DiskId::take(part) } else { disk };
-            } else if literal(part, "disk ").is_some() {
-                disk = DiskId::take(part);
-            } else if literal(part, "snapshot through ").is_some() {
-                snapshot = EntryId::take(part)?;
-            } else if literal(part, "log through ").is_some() {
-                take!(part (): id " sum=" checksum);
+                disk = if consume_literal(part, " ").is_some() { DiskId::parse_from(part) } else { disk };
+            } else if consume_literal(part, "disk ").is_some() {
+                disk = DiskId::parse_from(part);
+            } else if consume_literal(part, "snapshot through ").is_some() {
+                snapshot = EntryId::parse_from(part)?;
+            } else if consume_literal(part, "log through ").is_some() {
+                parse_template!(part (): id " sum=" checksum);
                 (last, sum) = (id, checksum);
             } else if *part != "empty log" {
                 break;
             }
             *text = before;
         }
-        let settings = String::take(text)?.into();
+        let settings = String::parse_from(text)?.into();
         let is_valid = (1..=MAX_CLUSTER_SIZE).contains(&size) && snapshot <= last;
         is_valid.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
     }
@@ -260,7 +262,7 @@ impl Event {
     /// Formats the text after the TOPIC column.
     pub fn text(&self) -> impl fmt::Display {
         let Event { node, term, role, fact, .. } = self;
-        fmt::from_fn(move |f| fact.put(Columns { node: *node, term: *term, role: *role }, f))
+        fmt::from_fn(move |f| fact.write_to(Columns { node: *node, term: *term, role: *role }, f))
     }
 
     /// Returns a compact form of the line, without time and node: `L t1 COMMIT 2@1 "SET 5"`.
@@ -297,7 +299,7 @@ impl Event {
 /// Collapses each run of whitespace to one space, except in quoted strings.
 fn collapse_whitespace(line: &str) -> String {
     let (mut text, mut pending_space) = (String::with_capacity(line.len()), false);
-    let (mut strings, mut in_string) = (Strings::default(), false);
+    let (mut scanner, mut in_string) = (Strings::default(), false);
     for c in line.chars() {
         if c.is_whitespace() && !in_string {
             pending_space = true;
@@ -305,27 +307,27 @@ fn collapse_whitespace(line: &str) -> String {
         }
         text.push_str(if std::mem::take(&mut pending_space) { " " } else { "" });
         text.push(c);
-        in_string = strings.step(c);
+        in_string = scanner.step(c);
     }
     text
 }
 
 fn parse_event(mut line: &str) -> Option<Event> {
-    let time = TimeOfDay::read(take_column(&mut line, 0)?)?;
-    let node = NodeId::take(&mut take_column(&mut line, 0)?)?;
-    let term = u64::take(&mut take_column(&mut line, TERM_WIDTH)?.strip_prefix('t')?)?;
-    let role = take_column(&mut line, ROLE_WIDTH)?;
+    let time = TimeOfDay::read(consume_column(&mut line, 0)?)?;
+    let node = NodeId::parse_from(&mut consume_column(&mut line, 0)?)?;
+    let term = u64::parse_from(&mut consume_column(&mut line, TERM_WIDTH)?.strip_prefix('t')?)?;
+    let role = consume_column(&mut line, ROLE_WIDTH)?;
     let role = Role::ALL.into_iter().find(|candidate| candidate.column() == role)?;
-    let topic = take_column(&mut line, TOPIC_WIDTH)?;
-    let (_, fact) = Fact::take(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
+    let topic = consume_column(&mut line, TOPIC_WIDTH)?;
+    let (_, fact) = Fact::parse(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
     Some(Event { at: time.0, node, term, role, fact })
 }
 
 /// Consumes one column, including its padding and the separating space, and returns its value.
-fn take_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
+fn consume_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
     let (word, rest) = line.split_once(' ')?;
     *line = rest;
-    (word.len()..width).try_for_each(|_| literal(line, " "))?;
+    (word.len()..width).try_for_each(|_| consume_literal(line, " "))?;
     Some(word)
 }
 

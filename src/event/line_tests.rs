@@ -78,14 +78,14 @@ pub const SAMPLE: &str = r#"
 fn lines_round_trip_and_are_canonical() {
     let reencode = |line: &str| line.parse::<Event>().ok().map(|event| event.to_string());
     let lines: Vec<&str> = SAMPLE.lines().skip(1).collect();
-    let (words, others): (Vec<&str>, Vec<&str>) = lines.iter().partition(|line| line.contains(" CLIENT "));
-    assert_eq!(reencode(words[0]).as_deref(), Some(words[0]));
-    assert_round_trip(&others, reencode);
+    let (client_lines, other_lines): (Vec<&str>, Vec<&str>) = lines.iter().partition(|line| line.contains(" CLIENT "));
+    assert_eq!(reencode(client_lines[0]).as_deref(), Some(client_lines[0]));
+    assert_round_trip(&other_lines, reencode);
     assert_canonical(&lines, reencode);
     let line = "00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\\nlines";
     assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(Fact::Error { text: "two\nlines".to_string() }));
     // These lines look plausible, but a correct node never prints them.
-    let start = "12:00:12.003 node_1 t1  LEADER    ";
+    let prefix = "12:00:12.003 node_1 t1  LEADER    ";
     for bad in [
         "HEARTBEAT  received from leader node_0",
         "HEARTBEAT  received from leader node_10",
@@ -101,7 +101,7 @@ fn lines_round_trip_and_are_canonical() {
         "SNAPSHOT   made through 100@3 sum=1f3c09aa: 2345 bytes",
         "SNAPSHOT   installed through 100@3 sum=1f3c09aa: 2345 bytes",
     ] {
-        assert_eq!(reencode(&format!("{start}{bad}")), None, "{bad}");
+        assert_eq!(reencode(&format!("{prefix}{bad}")), None, "{bad}");
     }
 }
 
@@ -109,16 +109,17 @@ fn lines_round_trip_and_are_canonical() {
 /// the later rows of the same event type.
 #[test]
 fn every_table_row_is_reachable() {
-    let row = |line: &str| {
+    let row_of = |line: &str| {
         let event: Event = line.parse().unwrap();
         let Event { node, term, role, ref fact, .. } = event;
-        Fact::take(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
+        Fact::parse(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
     };
-    let reached: BTreeSet<usize> = SAMPLE.lines().skip(1).map(row).collect();
-    let unreached: Vec<_> = (1..).zip(ROWS).filter(|(row, _)| !reached.contains(row)).map(|(_, fact)| fact).collect();
+    let reached: BTreeSet<usize> = SAMPLE.lines().skip(1).map(row_of).collect();
+    let unreached: Vec<_> =
+        (1..).zip(ROW_NAMES).filter(|(row, _)| !reached.contains(row)).map(|(_, name)| name).collect();
     assert!(
         unreached.is_empty(),
-        "{unreached:?}: add a line to SAMPLE. If it is there, an earlier row reads it: move yours up"
+        "{unreached:?}: add a line to SAMPLE. If it has one, an earlier row matches it: move your row up"
     );
 }
 
@@ -146,17 +147,17 @@ fn random_command(random: &mut Random) -> Command {
 
 #[test]
 fn events_with_random_strings_round_trip() {
-    let event = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
+    let event_with = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
     let mut random = Random::from_seed(21);
     for _ in 0..cases(2_000) {
-        let error = event(Fact::Error { text: random_text(&mut random) });
+        let error = event_with(Fact::Error { text: random_text(&mut random) });
         assert_eq!(error.to_string().parse(), Ok(error));
         let entry = |index| Entry { id: EntryId::new(index, 1), command: random_command(&mut random) };
         let entries = [5, 6].map(entry);
         for last in &entries {
             let span = Span::of(&entries[0], last, 7);
             for fact in [Fact::Commit { span: span.clone() }, Fact::Append { span, source: Source::Client }] {
-                let event = event(fact);
+                let event = event_with(fact);
                 assert_eq!(event.to_string().parse(), Ok(event));
             }
         }
@@ -171,10 +172,13 @@ fn long_strings_show_a_prefix_and_a_checksum() {
     };
     let (short, long) = (entry(1, &"é".repeat(128)), entry(2, &"é".repeat(129)));
     assert_eq!(Span::of(&short, &short, 7).sum, None);
-    let shown = Span::of(&long, &long, 7);
-    assert_eq!(shown.to_string(), format!("2@1 \"{}\"… 258 bytes sum=00000007", "é".repeat(64)));
-    let both = Span::of(&short, &long, 7).to_string();
-    assert!(both.starts_with("1@1..2@1 2 entries \"é") && both.ends_with("… 258 bytes sum=00000007"), "{both}");
+    let long_span = Span::of(&long, &long, 7);
+    assert_eq!(long_span.to_string(), format!("2@1 \"{}\"… 258 bytes sum=00000007", "é".repeat(64)));
+    let range_text = Span::of(&short, &long, 7).to_string();
+    assert!(
+        range_text.starts_with("1@1..2@1 2 entries \"é") && range_text.ends_with("… 258 bytes sum=00000007"),
+        "{range_text}"
+    );
 }
 
 #[test]

@@ -41,7 +41,7 @@ pub struct Mark {
 #[derive(Debug, Default)]
 pub struct Marker {
     /// The id of this run. It is zero until the first line is marked.
-    life: Life,
+    run_id: Life,
     line_count: u64,
 }
 
@@ -49,10 +49,10 @@ impl Marker {
     /// Returns the mark for the next line.
     pub fn next(&mut self, line: &str) -> Mark {
         self.line_count += 1;
-        let sum = checksum(self.line_count, line);
-        let letters = (sum + self.life.0) % MODULUS;
+        let line_checksum = checksum(self.line_count, line);
+        let letters = (line_checksum + self.run_id.0) % MODULUS;
         if self.line_count == 1 {
-            self.life = Life(sum);
+            self.run_id = Life(line_checksum);
         }
         Mark { number: self.line_count, letters }
     }
@@ -64,9 +64,9 @@ impl Mark {
         let line = line.trim_end();
         let (text, mark) = line.rsplit_once('#')?;
         let (digits, letters) = mark.split_at_checked(mark.len().checked_sub(LETTER_COUNT as usize)?)?;
-        let digit = |byte: u8| ALPHABET.iter().position(|known| *known == byte).map(|digit| digit as u32);
+        let digit = |byte: u8| ALPHABET.iter().position(|letter| *letter == byte).map(|digit| digit as u32);
         let letters =
-            letters.bytes().rev().try_fold(0, |sum, byte| Some(sum * ALPHABET.len() as u32 + digit(byte)?))?;
+            letters.bytes().rev().try_fold(0, |value, byte| Some(value * ALPHABET.len() as u32 + digit(byte)?))?;
         let number = number(digits).filter(|number| *number > 0)?;
         Some((text.trim_end(), Mark { number, letters }))
     }
@@ -74,14 +74,14 @@ impl Mark {
     /// Returns the offset just after the first mark in `text`, where the first line ends. Ignores `#` in quoted
     /// strings.
     pub fn end(text: &[u8]) -> Option<usize> {
-        let mut strings = Strings::default();
+        let mut scanner = Strings::default();
         let mark_end = |at: usize| {
             let digits = text[at + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
             let end = at + 1 + digits + LETTER_COUNT as usize;
             let mark = str::from_utf8(text.get(at..end)?).ok()?;
             Mark::split(mark).map(|_| end)
         };
-        (0..text.len()).filter(|at| !strings.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
+        (0..text.len()).filter(|at| !scanner.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
     }
 
     /// Returns the line without its mark.
@@ -91,10 +91,10 @@ impl Mark {
 
     /// Returns the id of the run that printed the line. The result is meaningful only if the line is intact.
     pub fn life(self, line: &str) -> Life {
-        let sum = checksum(self.number, line);
-        match (self.letters + MODULUS - sum) % MODULUS {
-            0 if self.number == 1 => Life(sum),
-            rest => Life(rest),
+        let line_checksum = checksum(self.number, line);
+        match (self.letters + MODULUS - line_checksum) % MODULUS {
+            0 if self.number == 1 => Life(line_checksum),
+            start_checksum => Life(start_checksum),
         }
     }
 
@@ -106,9 +106,8 @@ impl Mark {
 
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = ALPHABET.len() as u32;
-        let letters =
-            [1, count, count.pow(2), count.pow(3)].map(|unit| ALPHABET[(self.letters / unit % count) as usize]);
+        let base = ALPHABET.len() as u32;
+        let letters = [1, base, base.pow(2), base.pow(3)].map(|unit| ALPHABET[(self.letters / unit % base) as usize]);
         write!(f, "#{}{}", self.number, str::from_utf8(&letters).unwrap_or_default())
     }
 }
@@ -121,8 +120,8 @@ fn checksum(number: u64, line: &str) -> u32 {
     text.push(' ');
     let (mut text, mut rest) = (text.into_bytes(), line);
     while !rest.is_empty() {
-        let (words, string, after) = split_at_string(rest);
-        push_collapsed(&mut text, words.trim());
+        let (unquoted, string, after) = split_at_string(rest);
+        push_collapsed(&mut text, unquoted.trim());
         text.extend(string.as_bytes());
         rest = after;
     }
@@ -130,11 +129,11 @@ fn checksum(number: u64, line: &str) -> u32 {
 }
 
 /// Appends `text`, collapsing consecutive whitespace to one space. The loop is branchless, as it runs for every line.
-fn push_collapsed(out: &mut Vec<u8>, words: &str) {
+fn push_collapsed(out: &mut Vec<u8>, text: &str) {
     let start = out.len();
-    match words.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {
-        true => out.extend(words.as_bytes()),
-        false => out.extend(words.replace(char::is_whitespace, " ").as_bytes()),
+    match text.bytes().fold(true, |is_printable, byte| is_printable & (b' '..=b'~').contains(&byte)) {
+        true => out.extend(text.as_bytes()),
+        false => out.extend(text.replace(char::is_whitespace, " ").as_bytes()),
     }
     let (bytes, mut len, mut previous) = (&mut out[..], start, 0);
     for at in start..bytes.len() {
@@ -149,8 +148,8 @@ fn push_collapsed(out: &mut Vec<u8>, words: &str) {
 /// Splits `text` around its first quoted string, and returns (before, string, after).
 fn split_at_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
-    let mut strings = Strings::default();
-    match text.bytes().skip(start).position(|byte| !strings.step(byte)) {
+    let mut scanner = Strings::default();
+    match text.bytes().skip(start).position(|byte| !scanner.step(byte)) {
         Some(len) => (&text[..start], &text[start..=start + len], &text[start + len + 1..]),
         None => (text, "", ""),
     }
@@ -163,7 +162,7 @@ mod tests {
     const START: &str = "04:33:21.848 node_1 t1  FOLLOWER  START      node_1 of 3, x, new disk";
     const COMMIT: &str = "04:33:24.001 node_1 t1  FOLLOWER  COMMIT     2@1 \"SET  5\"";
 
-    fn marked(lines: &[&str]) -> Vec<String> {
+    fn with_marks(lines: &[&str]) -> Vec<String> {
         let mut marker = Marker::default();
         lines.iter().map(|line| format!("{line} {}", marker.next(line))).collect()
     }
@@ -171,13 +170,13 @@ mod tests {
     #[test]
     fn marks_identify_their_run() {
         let (first, second) =
-            (marked(&[START, COMMIT, COMMIT]), marked(&[&START.replace("848", "849"), COMMIT, COMMIT]));
-        let life = |line: &str| Mark::split(line).map(|(text, mark)| (mark.number, mark.life(text))).unwrap();
-        let lives: Vec<_> = first.iter().chain(&second).map(|line| life(line)).collect();
-        assert_eq!(lives.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 1, 2, 3]);
-        let name = |at: usize| lives[at].1;
-        assert!(name(0) == name(1) && name(1) == name(2) && name(3) == name(4) && name(4) == name(5), "{lives:?}");
-        assert_ne!(name(0), name(3));
+            (with_marks(&[START, COMMIT, COMMIT]), with_marks(&[&START.replace("848", "849"), COMMIT, COMMIT]));
+        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| (mark.number, mark.life(text))).unwrap();
+        let run_ids: Vec<_> = first.iter().chain(&second).map(|line| run_id(line)).collect();
+        assert_eq!(run_ids.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 1, 2, 3]);
+        let id = |at: usize| run_ids[at].1;
+        assert!(id(0) == id(1) && id(1) == id(2) && id(3) == id(4) && id(4) == id(5), "{run_ids:?}");
+        assert_ne!(id(0), id(3));
         for line in &first {
             let (text, mark) = Mark::split(line).unwrap();
             assert_eq!((mark.is_start(text), format!("{text} {mark}")), (text == START, line.clone()));
@@ -186,11 +185,11 @@ mod tests {
 
     #[test]
     fn whitespace_matters_only_in_strings() {
-        let line = &marked(&[START, COMMIT])[1];
-        let life = |line: &str| Mark::split(line).map(|(text, mark)| mark.life(text));
-        assert_eq!(life(&line.replace("  FOLLOWER  ", "\u{a0}FOLLOWER ")), life(line));
+        let line = &with_marks(&[START, COMMIT])[1];
+        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| mark.life(text));
+        assert_eq!(run_id(&line.replace("  FOLLOWER  ", "\u{a0}FOLLOWER ")), run_id(line));
         for changed in [line.replace("SET  5", "SET 5"), line.replace("2@1", "2@2"), line.replace("#2", "#3")] {
-            assert_ne!(life(&changed), life(line), "{changed}");
+            assert_ne!(run_id(&changed), run_id(line), "{changed}");
         }
         for other in
             ["", "#", "#1abc", "# 14abcd", "#0abcd", "#01abcd", "#1abcl", "#1abc5", "#99999999999999999999abcd", "é#é"]

@@ -51,17 +51,17 @@ pub struct CauseRef {
 /// Returns the cause that this event reports, or `None` if no other event can depend on it.
 pub fn shows(event: &Event) -> Option<CauseRef> {
     let (node, term) = (event.node, event.term);
-    let next = term.saturating_add(1);
+    let next_term = term.saturating_add(1);
     let mut entries = None;
     let mut set_entries = |first: Index, last: Index| entries = Some(first..=last);
     let cause = match &event.fact {
-        Fact::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next),
-        Fact::AskedAgain { .. } => Cause::Asks(node, next),
+        Fact::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next_term),
+        Fact::AskedAgain { .. } => Cause::Asks(node, next_term),
         Fact::State { .. } if event.role == Role::Leader => Cause::Leads(node, term),
         Fact::VotedForItself { .. } | Fact::Term { .. } => Cause::IsAt(node, term),
         Fact::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
         Fact::Denied { to, .. } => Cause::Denied { by: node, to: *to },
-        Fact::Received { pre, .. } => Cause::Elects(node, if *pre { next } else { term }, *pre),
+        Fact::Received { pre, .. } => Cause::Elects(node, if *pre { next_term } else { term }, *pre),
         Fact::HeartbeatSent { .. } => Cause::Beat(node),
         Fact::Append { span, .. } => {
             set_entries(span.first.index, span.last.index);
@@ -87,29 +87,33 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
 /// Returns the causes that must precede this event. Each is reported by another event (see [`shows`]).
 pub fn needs(event: &Event) -> Vec<CauseRef> {
     let (node, term) = (event.node, event.term);
-    let bare = |cause| CauseRef { cause, entries: None };
+    let to_ref = |cause| CauseRef { cause, entries: None };
     let for_entry = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
     match &event.fact {
-        Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => vec![bare(match why {
-            Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
-            Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
-            Reason::LeaderHas { leader, .. } => Cause::Leads(*leader, term),
-            Reason::PreVotes { .. } => Cause::Elects(node, term, true),
-            Reason::Votes { .. } => Cause::Elects(node, term, false),
-            _ => return Vec::new(),
-        })],
-        Fact::Granted { pre: true, to, term } => vec![bare(Cause::Asks(*to, *term))],
-        Fact::Granted { to, .. } | Fact::Denied { pre: false, to, .. } => vec![bare(Cause::IsAt(*to, term))],
+        Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => {
+            vec![to_ref(match why {
+                Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
+                Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
+                Reason::LeaderHas { leader, .. } => Cause::Leads(*leader, term),
+                Reason::PreVotes { .. } => Cause::Elects(node, term, true),
+                Reason::Votes { .. } => Cause::Elects(node, term, false),
+                _ => return Vec::new(),
+            })]
+        }
+        Fact::Granted { pre: true, to, term } => vec![to_ref(Cause::Asks(*to, *term))],
+        Fact::Granted { to, .. } | Fact::Denied { pre: false, to, .. } => vec![to_ref(Cause::IsAt(*to, term))],
         Fact::Received { pre, from, .. } => {
             let term = term.saturating_add(u64::from(*pre));
-            vec![bare(Cause::Granted { pre: *pre, by: *from, to: node, term })]
+            vec![to_ref(Cause::Granted { pre: *pre, by: *from, to: node, term })]
         }
-        Fact::Refused { by, .. } => vec![bare(Cause::Denied { by: *by, to: node })],
-        Fact::HeartbeatReceived { from } => vec![bare(Cause::Leads(*from, term)), bare(Cause::Beat(*from))],
+        Fact::Refused { by, .. } => vec![to_ref(Cause::Denied { by: *by, to: node })],
+        Fact::HeartbeatReceived { from } => {
+            vec![to_ref(Cause::Leads(*from, term)), to_ref(Cause::Beat(*from))]
+        }
         Fact::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
-            vec![bare(Cause::Leads(*leader, term)), for_entry(Cause::Has(*leader, last.term), last)]
+            vec![to_ref(Cause::Leads(*leader, term)), for_entry(Cause::Has(*leader, last.term), last)]
         }
-        Fact::Installed { from, .. } => vec![bare(Cause::Leads(*from, term))],
+        Fact::Installed { from, .. } => vec![to_ref(Cause::Leads(*from, term))],
         Fact::Replicated { last, on, .. } => vec![for_entry(Cause::Has(*on, last.term), last)],
         Fact::Commit { span: Span { last, .. } } if event.role == Role::Leader => {
             vec![for_entry(Cause::Has(node, last.term), last), for_entry(Cause::Copied(node, last.term), last)]
@@ -146,7 +150,7 @@ struct Stream<'a> {
     /// The time of each line, measured from the midnight before the first line. Never decreases.
     times: Vec<Duration>,
     /// The number of lines merged so far.
-    merged: usize,
+    merged_count: usize,
     /// An estimate of how far this stream's clock is ahead of the others, in milliseconds.
     clock_offset: i128,
 }
@@ -167,14 +171,14 @@ impl Stream<'_> {
 /// Causes that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
 fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut streams = build_streams(streams);
-    let lines = |(stream_id, stream): (usize, &Stream)| {
+    let cause_lines = |(stream_id, stream): (usize, &Stream)| {
         let lines = stream.lines.iter().zip(&stream.times).enumerate();
         lines.filter_map(|(i, (event, at))| CauseLine::from_event(event, millis(at), stream_id, i)).collect::<Vec<_>>()
     };
-    let mut causes: Vec<CauseLine> = streams.iter().enumerate().flat_map(lines).collect();
+    let mut causes: Vec<CauseLine> = streams.iter().enumerate().flat_map(cause_lines).collect();
     causes.sort_unstable();
     let head = |streams: &[Stream], stream_id: usize| {
-        let position = streams[stream_id].merged;
+        let position = streams[stream_id].merged_count;
         Some(Reverse((streams[stream_id].time(position)?, stream_id, position)))
     };
     let mut heads: BinaryHeap<_> = (0..streams.len()).filter_map(|stream_id| head(&streams, stream_id)).collect();
@@ -182,25 +186,25 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut is_blocked = vec![false; streams.len()];
     while let Some(Reverse((_, first_id, position))) = heads.pop() {
         // A stack of lines. Each line waits for a cause in the stream of the line above it.
-        let mut chain = vec![(first_id, position)];
-        while let Some((mut stream_id, position)) = chain.pop() {
+        let mut stack = vec![(first_id, position)];
+        while let Some((mut stream_id, position)) = stack.pop() {
             is_blocked[stream_id] = false;
-            if streams[stream_id].merged != position {
+            if streams[stream_id].merged_count != position {
                 continue;
             }
             if let Some(cause) = blocking_cause(&streams, &causes, stream_id) {
                 let timestamps = streams[cause.stream].time(cause.position).zip(streams[stream_id].time(position));
-                chain.push((stream_id, position));
+                stack.push((stream_id, position));
                 is_blocked[stream_id] = true;
                 stream_id = cause.stream;
                 if !is_blocked[stream_id] {
                     streams[stream_id].clock_offset += timestamps.map_or(0, |(cause, effect)| (cause - effect).max(0));
-                    chain.push((stream_id, streams[stream_id].merged));
+                    stack.push((stream_id, streams[stream_id].merged_count));
                     continue;
                 }
             }
-            order.push((stream_id, streams[stream_id].merged));
-            streams[stream_id].merged += 1;
+            order.push((stream_id, streams[stream_id].merged_count));
+            streams[stream_id].merged_count += 1;
             heads.extend(head(&streams, stream_id));
         }
     }
@@ -209,10 +213,10 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. Does nothing if `event_of` returns `None` for any line.
-pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
+pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
     let mut nodes: BTreeMap<NodeId, (Vec<&Event>, Vec<usize>)> = BTreeMap::new();
     for (index, line) in lines.iter().enumerate() {
-        let Some(event) = event(line) else { return };
+        let Some(event) = event_of(line) else { return };
         let (events, indexes) = nodes.entry(event.node).or_default();
         events.push(event);
         indexes.push(index);
@@ -226,8 +230,8 @@ pub fn sort<T>(lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) {
 /// Returns an unmerged cause in another stream that must precede this stream's next line, if any.
 fn blocking_cause<'a>(streams: &[Stream], causes: &'a [CauseLine], stream_id: usize) -> Option<&'a CauseLine> {
     let stream = &streams[stream_id];
-    let now = stream.time(stream.merged)?;
-    needs(stream.lines[stream.merged]).into_iter().find_map(|CauseRef { cause, entries }| {
+    let now = stream.time(stream.merged_count)?;
+    needs(stream.lines[stream.merged_count]).into_iter().find_map(|CauseRef { cause, entries }| {
         let causes = &causes[causes.partition_point(|line| line.cause < cause)..];
         let lower_bound = |last: i128| causes.partition_point(|line| (line.cause, line.last) < (cause, last));
         let found = match entries.map(|entries| i128::from(*entries.end())) {
@@ -240,7 +244,7 @@ fn blocking_cause<'a>(streams: &[Stream], causes: &'a [CauseLine], stream_id: us
             },
         };
         found.filter(|line| {
-            line.cause == cause && line.stream != stream_id && line.position >= streams[line.stream].merged
+            line.cause == cause && line.stream != stream_id && line.position >= streams[line.stream].merged_count
         })
     })
 }
@@ -256,7 +260,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
             correction = latest - at;
             latest
         };
-        Stream { lines, times: lines.iter().map(time).collect(), merged: 0, clock_offset: 0 }
+        Stream { lines, times: lines.iter().map(time).collect(), merged_count: 0, clock_offset: 0 }
     };
     let mut streams: Vec<Stream> = streams.iter().map(stream).collect();
     let days = days_later(streams.iter().map(|stream| span(stream.times.iter().copied())));
@@ -286,16 +290,16 @@ pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, 
 
 /// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
 /// have no date, so this picks the day that puts a stream closest to the longest stream.
-pub fn days_later(spans: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
-    let spans: Vec<_> = spans.collect();
-    let longest = spans.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
+pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
+    let ranges: Vec<_> = ranges.collect();
+    let longest = ranges.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
     let (start, end) = (longest.0 + DAY, longest.1 + DAY);
     let day = |(first, last): (Duration, Duration)| {
         let distance =
             |days: &u32| start.saturating_sub(last + DAY * *days).max((first + DAY * *days).saturating_sub(end));
         [1, 2, 0].into_iter().min_by_key(distance).unwrap_or(1)
     };
-    let days: Vec<u32> = spans.into_iter().map(day).collect();
+    let days: Vec<u32> = ranges.into_iter().map(day).collect();
     let first = days.iter().copied().min().unwrap_or(0);
     days.into_iter().map(|day| day - first).collect()
 }
@@ -305,11 +309,11 @@ mod tests {
     use super::*;
     use crate::effort::{takes_linear_time, work_time};
 
-    fn read(lines: &str) -> Vec<Event> {
+    fn parse(lines: &str) -> Vec<Event> {
         lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|error| panic!("{error}"))).collect()
     }
 
-    fn merged(streams: &[Vec<Event>]) -> Vec<(usize, usize)> {
+    fn merge(streams: &[Vec<Event>]) -> Vec<(usize, usize)> {
         merge_causally(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>())
     }
 
@@ -350,37 +354,37 @@ mod tests {
     fn causes_precede_effects_despite_clock_skew() {
         let unrelated = "12:00:01.000 node_3 t0  FOLLOWER  FAULT      pause 1 s";
         for (follower, leader) in [("12:", "12:"), ("12:", "13:"), ("13:", "12:"), ("00:", "23:"), ("23:", "00:")] {
-            let mut streams = vec![read(&FOLLOWER.replace("12:", follower)), read(&LEADER.replace("12:", leader))];
-            assert_eq!(stream_ids(&merged(&streams)), ORDER, "{follower} {leader}");
-            streams.push(read(unrelated));
-            assert_eq!(merged(&streams).len(), ORDER.len() + 1);
+            let mut streams = vec![parse(&FOLLOWER.replace("12:", follower)), parse(&LEADER.replace("12:", leader))];
+            assert_eq!(stream_ids(&merge(&streams)), ORDER, "{follower} {leader}");
+            streams.push(parse(unrelated));
+            assert_eq!(merge(&streams).len(), ORDER.len() + 1);
         }
         // One node starts long after the others.
-        let start = |times: &[&str]| {
+        let stream_at = |times: &[&str]| {
             let line = |time: &&str| format!("{time}:00.000 node_3 t0  FOLLOWER  FAULT      pause 1 s");
-            read(&times.iter().map(line).collect::<Vec<_>>().join("\n"))
+            parse(&times.iter().map(line).collect::<Vec<_>>().join("\n"))
         };
-        let days = [start(&["08:00", "22:00"]), start(&["21:00", "23:00"]), start(&["00:30"])];
-        assert_eq!(merged(&days), [(0, 0), (1, 0), (0, 1), (1, 1), (2, 0)]);
+        let days = [stream_at(&["08:00", "22:00"]), stream_at(&["21:00", "23:00"]), stream_at(&["00:30"])];
+        assert_eq!(merge(&days), [(0, 0), (1, 0), (0, 1), (1, 1), (2, 0)]);
         // Only the leader's clock is ahead, so the third node's line is placed by its own timestamp.
-        let order = merged(&[read(FOLLOWER), read(&LEADER.replace("12:", "13:")), read(unrelated)]);
+        let order = merge(&[parse(FOLLOWER), parse(&LEADER.replace("12:", "13:")), parse(unrelated)]);
         assert_eq!(order.iter().position(|(stream, _)| *stream == 2), Some(16));
         // A clock is set back by an hour, or passes midnight.
-        let back = "12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
-                    11:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2";
-        assert_eq!(merged(&[read(back), read(unrelated)]), [(1, 0), (0, 0), (0, 1)]);
-        let night = back.replace("12:", "23:").replace("11:", "00:");
+        let set_back = "12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
+                        11:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2";
+        assert_eq!(merge(&[parse(set_back), parse(unrelated)]), [(1, 0), (0, 0), (0, 1)]);
+        let night = set_back.replace("12:", "23:").replace("11:", "00:");
         let morning = unrelated.replace("12:", "00:");
-        assert_eq!(merged(&[read(&morning), read(&night)]), [(1, 0), (0, 0), (1, 1)]);
+        assert_eq!(merge(&[parse(&morning), parse(&night)]), [(1, 0), (0, 0), (1, 1)]);
     }
 
     #[test]
     fn missing_cause_does_not_block() {
-        let alone = "12:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
-                     12:00:06.000 node_1 t1  LEADER    COMMIT     9@1 \"x\"";
-        assert_eq!(stream_ids(&merged(&[read(FOLLOWER), read(alone)])), [0, 0, 0, 0, 0, 0, 0, 1, 1]);
-        assert_eq!(merged(&[]), []);
-        assert_eq!(merged(&[vec![], read(alone)]), [(1, 0), (1, 1)]);
+        let leader_lines = "12:00:05.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n\
+                            12:00:06.000 node_1 t1  LEADER    COMMIT     9@1 \"x\"";
+        assert_eq!(stream_ids(&merge(&[parse(FOLLOWER), parse(leader_lines)])), [0, 0, 0, 0, 0, 0, 0, 1, 1]);
+        assert_eq!(merge(&[]), []);
+        assert_eq!(merge(&[vec![], parse(leader_lines)]), [(1, 0), (1, 1)]);
     }
 
     #[test]
@@ -390,7 +394,7 @@ mod tests {
             (["00:10:00.000 node_1", "22:30:00.000 node_2", "01:10:00.000 node_2"], [1, 0, 2]),
             (["13:00:00.000 node_1", "12:00:01.000 node_1", "12:00:02.000 node_2"], [2, 0, 1]),
         ] {
-            let events = read(&starts.map(|start| format!("{start} t1  FOLLOWER  FAULT      pause 1 s")).join("\n"));
+            let events = parse(&starts.map(|start| format!("{start} t1  FOLLOWER  FAULT      pause 1 s")).join("\n"));
             let sorted = expected.map(|number: usize| events[number].clone());
             let mut lines = events.clone();
             sort(&mut lines, |_| None);
@@ -402,10 +406,10 @@ mod tests {
 
     #[test]
     fn dependency_cycle_terminates() {
-        let one = "12:00:00.000 node_1 t1  LEADER    REPLICATED 1@1 on node_2: 2 of 3\n\
-                   12:00:00.000 node_1 t1  LEADER    APPEND     1@1 \"x\" from client";
-        let two = "12:00:00.000 node_2 t1  FOLLOWER  APPEND     1@1 \"x\" from leader node_1";
-        assert_eq!(merged(&[read(one), read(two)]), [(0, 0), (0, 1), (1, 0)]);
+        let leader = "12:00:00.000 node_1 t1  LEADER    REPLICATED 1@1 on node_2: 2 of 3\n\
+                      12:00:00.000 node_1 t1  LEADER    APPEND     1@1 \"x\" from client";
+        let follower = "12:00:00.000 node_2 t1  FOLLOWER  APPEND     1@1 \"x\" from leader node_1";
+        assert_eq!(merge(&[parse(leader), parse(follower)]), [(0, 0), (0, 1), (1, 0)]);
     }
 
     /// The running time must not depend on how large the entry indexes are.
@@ -413,21 +417,21 @@ mod tests {
     fn merge_takes_linear_time() {
         takes_linear_time(|size| {
             let count = 200 * size as u64;
-            let line = |index: u64, start: &str, end: &str| {
+            let line = |index: u64, prefix: &str, suffix: &str| {
                 let at = Duration::from_millis(index / 10);
-                format!("{} {start} {}@1 \"x\"{end}", crate::text::TimeOfDay(at), index + (1 << 52))
+                format!("{} {prefix} {}@1 \"x\"{suffix}", crate::text::TimeOfDay(at), index + (1 << 52))
             };
-            let of_node = |start: &str, end: &str| -> Vec<Event> {
-                (0..count).map(|index| line(index, start, end).parse().unwrap()).collect()
+            let stream_of = |prefix: &str, suffix: &str| -> Vec<Event> {
+                (0..count).map(|index| line(index, prefix, suffix).parse().unwrap()).collect()
             };
             let streams = [
-                of_node("node_2 t1  FOLLOWER  APPEND    ", " from leader node_1"),
-                of_node("node_3 t1  FOLLOWER  COMMIT    ", ""),
-                of_node("node_1 t1  LEADER    APPEND    ", " from client"),
-                of_node("node_1 t1  LEADER    COMMIT    ", ""),
+                stream_of("node_2 t1  FOLLOWER  APPEND    ", " from leader node_1"),
+                stream_of("node_3 t1  FOLLOWER  COMMIT    ", ""),
+                stream_of("node_1 t1  LEADER    APPEND    ", " from client"),
+                stream_of("node_1 t1  LEADER    COMMIT    ", ""),
             ];
             let started = work_time();
-            assert_eq!(merged(&streams).len() as u64, 4 * count);
+            assert_eq!(merge(&streams).len() as u64, 4 * count);
             work_time() - started
         });
     }

@@ -21,16 +21,16 @@ impl Pace {
     /// the caller must summarize them in a single line.
     pub fn one_by_one(&mut self, now: Duration, count: u64) -> bool {
         let interval = Duration::from_secs(1) / ENTRIES_PER_SECOND as u32;
-        let earned = (now.saturating_sub(self.last_refill).as_nanos() / interval.as_nanos()) as u64;
-        if earned > 0 {
-            self.tokens = ENTRIES_PER_SECOND.min(self.tokens.saturating_add(earned));
+        let new_tokens = (now.saturating_sub(self.last_refill).as_nanos() / interval.as_nanos()) as u64;
+        if new_tokens > 0 {
+            self.tokens = ENTRIES_PER_SECOND.min(self.tokens.saturating_add(new_tokens));
             self.last_refill = now;
         }
-        let enough = count <= self.tokens;
-        if enough {
+        let has_enough = count <= self.tokens;
+        if has_enough {
             self.tokens -= count;
         }
-        enough
+        has_enough
     }
 }
 
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uses_spans_only_under_load() {
+    fn summarizes_entries_only_under_load() {
         let mut pace = Pace::new(Duration::ZERO);
         assert!(pace.one_by_one(Duration::ZERO, 60));
         assert!(!pace.one_by_one(Duration::ZERO, 60));

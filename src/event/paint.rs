@@ -43,11 +43,11 @@ pub fn of_fact(fact: &Fact) -> Option<&'static str> {
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
     let trimmed = line.trim_end_matches('\n');
     let (line, mark) = Mark::split(trimmed).map_or((trimmed, None), |(line, mark)| (line, Some(mark)));
-    push_parts(out, event, line, mark);
+    push_with_mark(out, event, line, mark);
 }
 
 /// Like [`push_line`], but for a line whose mark is passed separately.
-pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
+pub(super) fn push_with_mark(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
     let codes = [of_role(event.role), of_fact(&event.fact).unwrap_or_default()];
     out.extend(codes);
     out.push_str(line);
@@ -59,15 +59,15 @@ pub(super) fn push_parts(out: &mut String, event: &Event, line: &str, mark: Opti
 
 /// Removes colour codes (`ESC [ … letter`). Quoted strings are unaffected, because a node escapes ESC in them.
 pub(crate) fn without_colors(line: &str) -> String {
-    let mut plain = String::with_capacity(line.len());
+    let mut uncolored = String::with_capacity(line.len());
     let mut rest = line;
     while let Some((before, code)) = rest.split_once("\x1b[") {
-        plain.push_str(before);
+        uncolored.push_str(before);
         let end = code.find(|c: char| !c.is_ascii_digit() && c != ';');
         rest = end.map_or("", |end| &code[end + code[end..].chars().next().map_or(0, char::len_utf8)..]);
     }
-    plain.push_str(rest);
-    plain
+    uncolored.push_str(rest);
+    uncolored
 }
 
 #[cfg(test)]

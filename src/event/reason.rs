@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::template::{Part, literal, put, take};
+use super::template::{TemplateField, consume_literal, parse_template, write_template};
 use crate::types::{EntryId, NodeId, Term};
 
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
@@ -64,12 +64,12 @@ pub enum Reason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address(pub String);
 
-impl Part for Address {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for Address {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 
-    fn take(text: &mut &str) -> Option<Address> {
+    fn parse_from(text: &mut &str) -> Option<Address> {
         let (address, rest) = text.split_at(text.find(": ")?);
         *text = rest;
         Some(Address(address.to_owned()))
@@ -79,27 +79,27 @@ impl Part for Address {
 /// Generates the formatter and the parser from a table. Each row has a variant and the template of its text (see
 /// template.rs for the syntax). `Other` has no row.
 macro_rules! reasons {
-    ($($reason:ident $fields:tt = [$($piece:tt)+];)+) => {
+    ($($reason:ident $fields:tt = [$($element:tt)+];)+) => {
         impl fmt::Display for Reason {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
                     $(Reason::$reason $fields => {
-                        put!(f (): $($piece)+);
+                        write_template!(f (): $($element)+);
                     })+
-                    Reason::Other(words) => f.write_str(words)?,
+                    Reason::Other(text) => f.write_str(text)?,
                 }
                 Ok(())
             }
         }
 
         /// Parses a reason, using the first row that matches.
-        fn read(words: &str) -> Option<Reason> {
+        fn parse_reason(input: &str) -> Option<Reason> {
             $(
-                let read = |text: &mut &str| {
-                    take!(text (): $($piece)+);
+                let parse_row = |text: &mut &str| {
+                    parse_template!(text (): $($element)+);
                     text.is_empty().then_some(Reason::$reason $fields)
                 };
-                if let Some(reason) = read(&mut &*words) {
+                if let Some(reason) = parse_row(&mut &*input) {
                     return Some(reason);
                 }
             )+
@@ -107,7 +107,7 @@ macro_rules! reasons {
         }
 
         #[cfg(test)]
-        const ROWS: usize = [$(stringify!($reason)),+].len();
+        const ROW_COUNT: usize = [$(stringify!($reason)),+].len();
     };
 }
 
@@ -140,7 +140,7 @@ reasons! {
 impl From<String> for Reason {
     /// Parses a reason. Text that matches no other variant exactly becomes [`Reason::Other`].
     fn from(text: String) -> Reason {
-        let reason = read(&text).filter(|reason| reason.to_string() == text);
+        let reason = parse_reason(&text).filter(|reason| reason.to_string() == text);
         reason.unwrap_or(Reason::Other(text))
     }
 }
@@ -173,7 +173,7 @@ mod tests {
     fn every_reason_round_trips() {
         let (node, entry, quiet) = (NodeId(2), EntryId::new(5, 3), Duration::from_millis(7_041));
         let (votes, size, term) = (2, 3, 4);
-        let rows = [
+        let examples = [
             (Reason::NoHeartbeat { quiet }, "no heartbeat for 7.041 s"),
             (Reason::NoMajority { since: quiet }, "no majority for 7.041 s"),
             (Reason::PreVotes { votes, size }, "2 of 3 would vote for it"),
@@ -198,12 +198,16 @@ mod tests {
             (Reason::Reset, "connection reset by peer"),
             (Reason::ConnectedAgain, "it has connected again"),
         ];
-        assert_eq!(rows.len(), ROWS, "each row of the table has one here");
-        for (reason, words) in rows {
-            assert_eq!(reason.to_string(), words);
-            assert_eq!(Reason::from(words.to_owned()), reason);
-            for end in (0..words.len()).filter(|end| words.is_char_boundary(*end)) {
-                assert_eq!(Reason::from(words[..end].to_owned()).to_string(), words[..end], "a cut line is kept");
+        assert_eq!(examples.len(), ROW_COUNT, "each row of the table needs an example here");
+        for (reason, text) in examples {
+            assert_eq!(reason.to_string(), text);
+            assert_eq!(Reason::from(text.to_owned()), reason);
+            for end in (0..text.len()).filter(|end| text.is_char_boundary(*end)) {
+                assert_eq!(
+                    Reason::from(text[..end].to_owned()).to_string(),
+                    text[..end],
+                    "truncated text is preserved"
+                );
             }
         }
         for other in ["", "no heartbeat for 7.41 s", "02 of 3 votes", "2 of 3 vote", "node_2 is at t04", "x is at t4"] {

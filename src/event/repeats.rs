@@ -51,13 +51,13 @@ impl Complaints {
     /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
     pub fn report(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
         if self.tracked.len() >= MAX_TRACKED_ERRORS && !self.tracked.contains_key(key) {
-            let oldest = self.tracked.iter().min_by_key(|(_, tracked)| tracked.last_logged).map(|(key, _)| key.clone());
+            let oldest = self.tracked.iter().min_by_key(|(_, error)| error.last_logged).map(|(key, _)| key.clone());
             oldest.map(|key| self.tracked.remove(&key));
         }
-        let tracked = self.tracked.entry(key.to_owned()).or_default();
-        tracked.count += 1;
-        text.clone_into(&mut tracked.text);
-        match tracked.take_if_due(now)? {
+        let error = self.tracked.entry(key.to_owned()).or_default();
+        error.count += 1;
+        text.clone_into(&mut error.text);
+        match error.take_if_due(now)? {
             1 => Some(text.to_owned()),
             count => Some(format!("{text} ({count} times since this was logged last)")),
         }
@@ -70,9 +70,9 @@ impl Complaints {
 
     /// Returns a summary of each suppressed error, without waiting for its interval to elapse.
     pub fn flush(&mut self) -> impl Iterator<Item = String> {
-        self.tracked.values_mut().filter(|tracked| tracked.count > 0).map(|tracked| {
-            let count = std::mem::take(&mut tracked.count);
-            tracked.summary(count)
+        self.tracked.values_mut().filter(|error| error.count > 0).map(|error| {
+            let count = std::mem::take(&mut error.count);
+            error.summary(count)
         })
     }
 }
@@ -83,32 +83,32 @@ mod tests {
 
     #[test]
     fn logged_once_then_at_growing_intervals_with_a_count() {
-        let mut repeats = ErrorState::default();
-        let mut once_more = |seconds| {
-            repeats.count += 1;
-            repeats.take_if_due(Duration::from_secs(seconds))
+        let mut state = ErrorState::default();
+        let mut repeat_at = |seconds| {
+            state.count += 1;
+            state.take_if_due(Duration::from_secs(seconds))
         };
-        let logged: Vec<_> = (0..3600).filter_map(|s| once_more(s).map(|count| (s, count))).collect();
+        let logged: Vec<_> = (0..3600).filter_map(|s| repeat_at(s).map(|count| (s, count))).collect();
         let expected = [(0, 1), (10, 10), (30, 20), (70, 40), (150, 80), (310, 160), (630, 320), (1230, 600)];
         assert_eq!(logged[..8], expected);
         assert_eq!(logged.len(), 11, "at most every ten minutes: {logged:?}");
-        assert_eq!(once_more(10_000), Some(570));
-        assert_eq!(once_more(10_009), None);
-        assert_eq!(once_more(10_010), Some(2), "after a silence it begins as at first");
+        assert_eq!(repeat_at(10_000), Some(570));
+        assert_eq!(repeat_at(10_009), None);
+        assert_eq!(repeat_at(10_010), Some(2), "the interval is reset after a quiet period");
     }
 
     #[test]
     fn errors_are_limited_separately_and_old_ones_are_evicted() {
         let mut complaints = Complaints::default();
-        let mut say = |seconds, key: &str| complaints.report(Duration::from_secs(seconds), key, "x");
-        assert_eq!(say(0, "a").as_deref(), Some("x"));
-        assert_eq!(say(9, "a"), None);
-        assert_eq!(say(9, "b").as_deref(), Some("x"));
-        assert_eq!(say(10, "a").as_deref(), Some("x (2 times since this was logged last)"));
+        let mut report = |seconds, key: &str| complaints.report(Duration::from_secs(seconds), key, "x");
+        assert_eq!(report(0, "a").as_deref(), Some("x"));
+        assert_eq!(report(9, "a"), None);
+        assert_eq!(report(9, "b").as_deref(), Some("x"));
+        assert_eq!(report(10, "a").as_deref(), Some("x (2 times since this was logged last)"));
         for number in 20..1000 {
-            assert!(say(number, &number.to_string()).is_some());
+            assert!(report(number, &number.to_string()).is_some());
         }
-        assert_eq!(say(1000, "b").as_deref(), Some("x"), "it was forgotten");
+        assert_eq!(report(1000, "b").as_deref(), Some("x"), "b was evicted");
         assert_eq!(complaints.tracked.len(), MAX_TRACKED_ERRORS);
     }
 
@@ -121,7 +121,7 @@ mod tests {
         let mut overdue = |seconds| complaints.overdue(Duration::from_secs(seconds)).collect::<Vec<_>>();
         assert!(overdue(9).is_empty());
         assert_eq!(overdue(10), ["x 3 (2 times since this was logged last)"]);
-        assert!(overdue(1000).is_empty(), "nothing came since");
+        assert!(overdue(1000).is_empty(), "the error did not recur");
         assert_eq!(complaints.report(Duration::from_secs(11), "x", "x 4"), None);
         let overdue: Vec<_> = complaints.overdue(Duration::from_secs(30)).collect();
         assert_eq!(overdue, ["x 4 (once more since this was logged last)"]);

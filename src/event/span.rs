@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::template::{Part, literal, one_of, string, take};
+use super::template::{TemplateField, consume_literal, consume_one_of, consume_string, parse_template};
 use crate::text::quote;
 use crate::types::{Command, DiskId, Entry, EntryId, Index, NodeId, WriteKind};
 
@@ -69,23 +69,23 @@ impl Span {
 
     /// Creates the span from `first` to `last`. `checksum` is the running checksum of the replicated log up to `last`.
     /// It is dropped if the span is a single entry that is shown in full.
-    pub fn of(first: &Entry, last: &Entry, sum: u32) -> Span {
+    pub fn of(first: &Entry, last: &Entry, checksum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
         let is_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        Span { first: first.id, last: last.id, opening, closing, sum: (!is_full).then_some(sum) }
+        Span { first: first.id, last: last.id, opening, closing, sum: (!is_full).then_some(checksum) }
     }
 }
 
 /// An inclusive range of entries: `2@1`, or `102@3..165@3`.
-impl Part for (EntryId, EntryId) {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for (EntryId, EntryId) {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (first, last) = self;
-        if first == last { first.put(f) } else { write!(f, "{first}..{last}") }
+        if first == last { first.write_to(f) } else { write!(f, "{first}..{last}") }
     }
 
-    fn take(text: &mut &str) -> Option<(EntryId, EntryId)> {
-        let first = EntryId::take(text)?;
-        let last = if literal(text, "..").is_some() { EntryId::take(text)? } else { first };
+    fn parse_from(text: &mut &str) -> Option<(EntryId, EntryId)> {
+        let first = EntryId::parse_from(text)?;
+        let last = if consume_literal(text, "..").is_some() { EntryId::parse_from(text)? } else { first };
         let is_ordered = first == last || (first.index < last.index && first.term <= last.term);
         is_ordered.then_some((first, last))
     }
@@ -97,7 +97,7 @@ impl fmt::Display for EntryText {
             EntryText::Noop => f.write_str("no-op"),
             EntryText::Text(text) => f.write_str(&quote(text)),
             EntryText::Long { start, bytes } => write!(f, "{}… {bytes} bytes", quote(start)),
-            EntryText::Words(words) => f.write_str(words),
+            EntryText::Words(text) => f.write_str(text),
             EntryText::LongWrite { kind, key, values, bytes } => {
                 write!(f, "{kind} {}… {values} strings {bytes} bytes", quote(key))
             }
@@ -105,37 +105,37 @@ impl fmt::Display for EntryText {
     }
 }
 
-impl Part for EntryText {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for EntryText {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self}")
     }
 
-    fn take(text: &mut &str) -> Option<EntryText> {
+    fn parse_from(text: &mut &str) -> Option<EntryText> {
         let input = *text;
-        if literal(text, "no-op").is_some() {
+        if consume_literal(text, "no-op").is_some() {
             return Some(EntryText::Noop);
         }
-        if literal(text, "readmit ").is_some() {
-            let _node = NodeId::take(text)?;
-            literal(text, " disk=")?;
-            DiskId::take(text)?;
-        } else if let Some(kind) = one_of(text, &WriteKind::ALL, WriteKind::name) {
-            literal(text, " ")?;
-            let key = string(text)?;
-            if literal(text, "… ").is_some() {
-                take!(text (): values " strings " bytes " bytes");
+        if consume_literal(text, "readmit ").is_some() {
+            let _node = NodeId::parse_from(text)?;
+            consume_literal(text, " disk=")?;
+            DiskId::parse_from(text)?;
+        } else if let Some(kind) = consume_one_of(text, &WriteKind::ALL, WriteKind::name) {
+            consume_literal(text, " ")?;
+            let key = consume_string(text)?;
+            if consume_literal(text, "… ").is_some() {
+                parse_template!(text (): values " strings " bytes " bytes");
                 return Some(EntryText::LongWrite { kind, key: Arc::from(key), values, bytes });
             }
             while text.starts_with(" \"") {
-                literal(text, " ")?;
-                string(text)?;
+                consume_literal(text, " ")?;
+                consume_string(text)?;
             }
         } else {
-            let start = string(text)?;
-            if literal(text, "… ").is_none() {
+            let start = consume_string(text)?;
+            if consume_literal(text, "… ").is_none() {
                 return Some(EntryText::Text(Arc::from(start)));
             }
-            take!(text (): bytes " bytes");
+            parse_template!(text (): bytes " bytes");
             return Some(EntryText::Long { start: start.into_owned(), bytes });
         }
         Some(EntryText::Words(input[..input.len() - text.len()].to_owned()))
@@ -144,7 +144,7 @@ impl Part for EntryText {
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        (self.first, self.last).put(f)?;
+        (self.first, self.last).write_to(f)?;
         f.write_str(" ")?;
         if self.first != self.last {
             let count = self.last.index.saturating_sub(self.first.index).saturating_add(1);
@@ -152,27 +152,27 @@ impl fmt::Display for Span {
         }
         write!(f, "{}", self.closing)?;
         match self.sum {
-            Some(sum) => write!(f, " sum={sum:08x}"),
+            Some(checksum) => write!(f, " sum={checksum:08x}"),
             None => Ok(()),
         }
     }
 }
 
-impl Part for Span {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for Span {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self}")
     }
 
-    fn take(text: &mut &str) -> Option<Span> {
-        take!(text (): (first last) " ");
+    fn parse_from(text: &mut &str) -> Option<Span> {
+        parse_template!(text (): (first last) " ");
         let mut opening = None;
         if first != last {
-            let _count = u64::take(text)?;
-            take!(text (): " entries " text_of_first " … ");
+            let _count = u64::parse_from(text)?;
+            parse_template!(text (): " entries " text_of_first " … ");
             opening = Some(text_of_first);
         }
-        let closing = EntryText::take(text)?;
-        let sum = if literal(text, " sum=").is_some() { Some(u32::take(text)?) } else { None };
+        let closing = EntryText::parse_from(text)?;
+        let sum = if consume_literal(text, " sum=").is_some() { Some(u32::parse_from(text)?) } else { None };
         Some(Span { first, last, opening: opening.unwrap_or_else(|| closing.clone()), closing, sum })
     }
 }

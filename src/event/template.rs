@@ -21,78 +21,78 @@ use crate::types::field::{checksum, node_id, real_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
 /// A value that can appear in a template. Its parser must recognize where the value ends.
-pub(super) trait Part: Sized {
+pub(super) trait TemplateField: Sized {
     /// Formats the value.
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
     /// Parses a value from the start of `text`, and advances past it.
-    fn take(text: &mut &str) -> Option<Self>;
+    fn parse_from(text: &mut &str) -> Option<Self>;
 }
 
 /// Formats the elements of a template. `$columns` holds the line's leading columns, or is `()` if none is needed.
-macro_rules! put {
-    ($f:ident $columns:tt: $($piece:tt)+) => {
-        $(put!(@ $f $columns $piece);)+
+macro_rules! write_template {
+    ($f:ident $columns:tt: $($element:tt)+) => {
+        $(write_template!(@ $f $columns $element);)+
     };
     (@ $f:ident $columns:tt $text:literal) => {
         $f.write_str($text)?
     };
     (@ $f:ident $columns:tt [$column:ident]) => {
-        $columns.$column.put($f)?
+        $columns.$column.write_to($f)?
     };
     (@ $f:ident $columns:tt {$column:ident}) => {
         _ = $column
     };
     (@ $f:ident $columns:tt ($first:ident $second:ident)) => {
-        ($first.clone(), $second.clone()).put($f)?
+        ($first.clone(), $second.clone()).write_to($f)?
     };
     (@ $f:ident $columns:tt $field:ident) => {
-        $field.put($f)?
+        $field.write_to($f)?
     };
 }
 
 /// Parses the elements of a template, and binds its fields as variables. Returns `None` from the caller on a mismatch.
-macro_rules! take {
-    ($text:ident $columns:tt: $($piece:tt)+) => {
-        $(take!(@ $text $columns $piece);)+
+macro_rules! parse_template {
+    ($text:ident $columns:tt: $($element:tt)+) => {
+        $(parse_template!(@ $text $columns $element);)+
     };
     (@ $text:ident $columns:tt $expected:literal) => {
-        literal($text, $expected)?
+        consume_literal($text, $expected)?
     };
     (@ $text:ident $columns:tt [$column:ident]) => {
-        known($text, $columns.$column)?
+        consume_value($text, $columns.$column)?
     };
     (@ $text:ident $columns:tt {$column:ident}) => {
         let $column = $columns.$column;
     };
     (@ $text:ident $columns:tt ($first:ident $second:ident)) => {
-        let ($first, $second) = Part::take($text)?;
+        let ($first, $second) = TemplateField::parse_from($text)?;
     };
     (@ $text:ident $columns:tt $field:ident) => {
-        let $field = Part::take($text)?;
+        let $field = TemplateField::parse_from($text)?;
     };
 }
 
 /// Consumes the prefix `expected`.
-pub(super) fn literal(text: &mut &str, expected: &str) -> Option<()> {
+pub(super) fn consume_literal(text: &mut &str, expected: &str) -> Option<()> {
     *text = text.strip_prefix(expected)?;
     Some(())
 }
 
 /// Consumes a value, which must equal `expected`.
-pub(super) fn known<T: Part + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
-    (T::take(text)? == expected).then_some(())
+pub(super) fn consume_value<T: TemplateField + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
+    (T::parse_from(text)? == expected).then_some(())
 }
 
 /// Consumes a word, a number or an id.
-fn word<'a>(text: &mut &'a str) -> &'a str {
-    let is_part = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'@';
-    let (word, rest) = text.split_at(text.bytes().take_while(|byte| is_part(*byte)).count());
+fn consume_word<'a>(text: &mut &'a str) -> &'a str {
+    let is_word_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'@';
+    let (word, rest) = text.split_at(text.bytes().take_while(|byte| is_word_byte(*byte)).count());
     *text = rest;
     word
 }
 
 /// Consumes a quoted string. Rejects unescaped control and invisible characters, because a node always escapes them.
-pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
+pub(super) fn consume_string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     let mut tokens = Tokens::new(text);
     let string = tokens.string("the text").ok()?;
     let rest = tokens.rest();
@@ -102,74 +102,78 @@ pub(super) fn string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
 }
 
 /// Consumes the name of the first candidate that matches, and returns that candidate.
-pub(super) fn one_of<T: Copy>(text: &mut &str, known: &[T], name: impl Fn(T) -> &'static str) -> Option<T> {
-    known.iter().copied().find(|known| literal(text, name(*known)).is_some())
+pub(super) fn consume_one_of<T: Copy>(
+    text: &mut &str,
+    candidates: &[T],
+    name: impl Fn(T) -> &'static str,
+) -> Option<T> {
+    candidates.iter().copied().find(|candidate| consume_literal(text, name(*candidate)).is_some())
 }
 
-/// Implements [`Part`] for each type from a format string and a parser.
-macro_rules! parts {
-    ($($type:ty: $shown:literal $read:expr;)+) => {$(
-        impl Part for $type {
-            fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, $shown, self)
+/// Implements [`TemplateField`] for each type from a format string and a parser.
+macro_rules! template_fields {
+    ($($type:ty: $format:literal $parse:expr;)+) => {$(
+        impl TemplateField for $type {
+            fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write!(f, $format, self)
             }
 
-            fn take(text: &mut &str) -> Option<$type> {
-                let read: fn(&mut &str) -> Option<$type> = $read;
-                read(text)
+            fn parse_from(text: &mut &str) -> Option<$type> {
+                let parse: fn(&mut &str) -> Option<$type> = $parse;
+                parse(text)
             }
         }
     )+};
 }
 
-pub(super) use {parts, put, take};
+pub(super) use {parse_template, template_fields, write_template};
 
-parts! {
-    u64: "{}" |text| number(word(text));
-    usize: "{}" |text| usize::try_from(number(word(text))?).ok();
+template_fields! {
+    u64: "{}" |text| number(consume_word(text));
+    usize: "{}" |text| usize::try_from(number(consume_word(text))?).ok();
     // The only `u32` in templates is the checksum of the replicated log.
-    u32: "{:08x}" |text| checksum(word(text));
-    NodeId: "{}" |text| node_id(word(text));
-    EntryId: "{}" |text| real_id(word(text));
-    DiskId: "{}" |text| hex(word(text), 16).map(DiskId);
-    Role: "{}" |text| one_of(text, &Role::ALL, Role::name);
+    u32: "{:08x}" |text| checksum(consume_word(text));
+    NodeId: "{}" |text| node_id(consume_word(text));
+    EntryId: "{}" |text| real_id(consume_word(text));
+    DiskId: "{}" |text| hex(consume_word(text), 16).map(DiskId);
+    Role: "{}" |text| consume_one_of(text, &Role::ALL, Role::name);
 }
 
 /// A number of nodes and the cluster size: `2 of 3`. The parser rejects sizes above [`MAX_CLUSTER_SIZE`], because
 /// callers loop over all nodes, and a huge size would stall them.
-impl Part for (usize, u64) {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for (usize, u64) {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.0, self.1)
     }
 
-    fn take(text: &mut &str) -> Option<(usize, u64)> {
-        take!(text (): count " of " size);
+    fn parse_from(text: &mut &str) -> Option<(usize, u64)> {
+        parse_template!(text (): count " of " size);
         (1..=MAX_CLUSTER_SIZE).contains(&size).then_some((count, size))
     }
 }
 
 /// `7.411 s`
-impl Part for Duration {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for Duration {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.3} s", self.as_secs_f64())
     }
 
-    fn take(text: &mut &str) -> Option<Duration> {
-        let seconds = u64::take(text)?;
-        literal(text, ".")?;
-        let millis = word(text).parse().ok()?;
-        literal(text, " s")?;
+    fn parse_from(text: &mut &str) -> Option<Duration> {
+        let seconds = u64::parse_from(text)?;
+        consume_literal(text, ".")?;
+        let millis = consume_word(text).parse().ok()?;
+        consume_literal(text, " s")?;
         Some(Duration::from_millis(seconds.checked_mul(1000)?.checked_add(millis)?))
     }
 }
 
 /// Free text up to the end of the line. `plain` escapes it without adding quotes, and `unplain` unescapes it.
-impl Part for String {
-    fn put(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl TemplateField for String {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&plain(self))
     }
 
-    fn take(text: &mut &str) -> Option<String> {
+    fn parse_from(text: &mut &str) -> Option<String> {
         unplain(std::mem::take(text)).ok().map(Cow::into_owned)
     }
 }

@@ -9,7 +9,7 @@ use crate::types::{Role, Term};
 /// Formats the events of one process, in order. A busy node logs thousands of lines per second, so the buffer is
 /// reused, and the columns are formatted only when they change.
 pub(crate) struct LineWriter {
-    colors: bool,
+    use_colors: bool,
     marker: Marker,
     /// A cache of the previous line's columns: their values (time in ms, term, role, event type), and their text.
     columns: (Option<(u128, Term, Role, &'static str)>, String),
@@ -17,13 +17,13 @@ pub(crate) struct LineWriter {
 }
 
 impl LineWriter {
-    pub(crate) fn new(colors: bool) -> LineWriter {
-        LineWriter { colors, marker: Marker::default(), columns: (None, String::new()), line: String::new() }
+    pub(crate) fn new(use_colors: bool) -> LineWriter {
+        LineWriter { use_colors, marker: Marker::default(), columns: (None, String::new()), line: String::new() }
     }
 
     /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
-        let LineWriter { colors, marker, columns: (cached_key, columns), line } = self;
+        let LineWriter { use_colors, marker, columns: (cached_key, columns), line } = self;
         let key = (event.at.as_millis(), event.term, event.role, event.fact.topic());
         // Writing to a String cannot fail.
         if cached_key.replace(key) != Some(key) {
@@ -33,9 +33,9 @@ impl LineWriter {
         line.clone_from(columns);
         let _ = write!(line, "{}", event.text());
         let mark = marker.next(line);
-        if *colors {
-            let plain = std::mem::replace(line, String::with_capacity(line.capacity()));
-            paint::push_parts(line, event, &plain, Some(mark));
+        if *use_colors {
+            let uncolored = std::mem::replace(line, String::with_capacity(line.capacity()));
+            paint::push_with_mark(line, event, &uncolored, Some(mark));
         } else {
             let _ = writeln!(line, " {mark}");
         }

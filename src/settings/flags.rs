@@ -4,20 +4,20 @@
 pub type Flag = (&'static str, Option<&'static str>);
 
 /// Parses `--flag value`, `--flag=value`, or a flag without a value, and returns the name and the value.
-/// `next_argument` consumes the next argument, and `unknown_error` formats the error for an unknown flag.
+/// `next_arg` consumes the next argument, and `unknown_error` formats the error for an unknown flag.
 pub fn read(
-    mut known: impl Iterator<Item = Flag>,
+    mut flags: impl Iterator<Item = Flag>,
     argument: &str,
-    next: impl FnOnce() -> Option<String>,
+    next_arg: impl FnOnce() -> Option<String>,
     unknown_error: impl FnOnce(&str) -> String,
 ) -> Result<(&'static str, String), String> {
     let (name, inline_value) = argument.split_once('=').map_or((argument, None), |(name, value)| (name, Some(value)));
-    let (name, placeholder) = known.find(|(known, _)| *known == name).ok_or_else(|| unknown_error(name))?;
+    let (name, placeholder) = flags.find(|(flag, _)| *flag == name).ok_or_else(|| unknown_error(name))?;
     let value = match (placeholder, inline_value) {
         (None, None) => String::new(),
         (None, Some(value)) => return Err(format!("{name} takes no value, got {value:?}")),
         (Some(_), Some(value)) => value.to_string(),
-        (Some(placeholder), None) => next().ok_or_else(|| format!("{name} needs a value: {name} {placeholder}"))?,
+        (Some(placeholder), None) => next_arg().ok_or_else(|| format!("{name} needs a value: {name} {placeholder}"))?,
     };
     Ok((name, value))
 }

@@ -81,14 +81,19 @@ struct Setting {
     flag: &'static str,
     variable: &'static str,
     /// The placeholder for the value, in `--help` and in errors.
-    value: &'static str,
+    placeholder: &'static str,
     default: &'static str,
     help: &'static str,
 }
 
 impl Setting {
-    const fn new(flag: &'static str, variable: &'static str, value: &'static str, default: &'static str) -> Setting {
-        Setting { flag, variable, value, default, help: "" }
+    const fn new(
+        flag: &'static str,
+        variable: &'static str,
+        placeholder: &'static str,
+        default: &'static str,
+    ) -> Setting {
+        Setting { flag, variable, placeholder, default, help: "" }
     }
 
     const fn help(self, help: &'static str) -> Setting {
@@ -128,7 +133,7 @@ const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 ///
 /// An error is a one-line message. The caller prints it, and exits with code 2.
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
-    let mut given = BTreeMap::new();
+    let mut raw_values = BTreeMap::new();
     let mut stop_with_stdin = false;
     let mut rest = args.iter().peekable();
     while let Some(arg) = rest.next() {
@@ -138,26 +143,26 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             "--version" | "-V" => return Ok(Wanted::Print(format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION")))),
             STOP_WITH_STDIN => stop_with_stdin = true,
             word if is_first && !word.starts_with('-') => {
-                given.insert("--id", RawValue { name: "--id", value: word.to_string() });
+                raw_values.insert("--id", RawValue { name: "--id", value: word.to_string() });
             }
             other => {
-                let known = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.value)));
-                let next = || rest.next_if(|value| !value.starts_with("--")).cloned();
-                let (name, value) = flags::read(known, other, next, unknown_argument_error)?;
-                if given.insert(name, RawValue { name, value }).is_some() {
+                let flag_specs = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
+                let next_value = || rest.next_if(|value| !value.starts_with("--")).cloned();
+                let (name, value) = flags::read(flag_specs, other, next_value, unknown_argument_error)?;
+                if raw_values.insert(name, RawValue { name, value }).is_some() {
                     return Err(format!("{name} is given twice"));
                 }
             }
         }
     }
     for Setting { flag, variable, .. } in &SETTINGS {
-        if let Entry::Vacant(slot) = given.entry(flag)
+        if let Entry::Vacant(entry) = raw_values.entry(flag)
             && let Some(value) = environment(variable).filter(|value| !value.is_empty())
         {
-            slot.insert(RawValue { name: variable, value });
+            entry.insert(RawValue { name: variable, value });
         }
     }
-    for RawValue { name, value } in given.values() {
+    for RawValue { name, value } in raw_values.values() {
         if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
             let got = shown(value);
             return Err(format!(
@@ -165,7 +170,7 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             ));
         }
     }
-    let settings = validate(&RawValues(given), paint::unwanted(environment), stop_with_stdin)?;
+    let settings = validate(&RawValues(raw_values), paint::unwanted(environment), stop_with_stdin)?;
     Ok(Wanted::Run(Box::new(settings)))
 }
 
@@ -206,14 +211,14 @@ impl RawValues {
 /// Resolves the colour setting. `no_color` is true if the environment has `NO_COLOR` or `TERM=dumb`. These override the
 /// variable `COLOR`, because a Compose file may set `COLOR` for all nodes. Only the flag `--color=always` overrides
 /// them in turn.
-fn color(values: &RawValues, no_color: bool) -> Result<Color, String> {
+fn resolve_color(values: &RawValues, no_color: bool) -> Result<Color, String> {
     let color = values.parse("--color", Color::read)?;
     let is_forced = color == Color::Always && values.name("--color") == "--color";
     Ok(if no_color && !is_forced { Color::Never } else { color })
 }
 
 fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
-    let cluster = cluster(values)?;
+    let cluster = parse_cluster(values)?;
     let size = cluster.size();
     let expected = format!("expected a number from 1 to {size} (the cluster size)");
     let id = values.parse_optional("--id", |value| match number(value) {
@@ -229,7 +234,7 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
         "" => Err("expected a directory, got \"\"".to_string()),
         _ => Ok(PathBuf::from(value)),
     })?;
-    let (low, high) = values.parse("--election-timeout-ms", election_timeout)?;
+    let (low, high) = values.parse("--election-timeout-ms", parse_election_timeout)?;
     let heartbeat =
         values.parse("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
     if heartbeat * 2 >= low {
@@ -247,19 +252,19 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
         data_dir: data_dir.unwrap_or(format!("data/{id}").into()),
         election_timeout: (Duration::from_millis(low), Duration::from_millis(high)),
         heartbeat_interval: Duration::from_millis(heartbeat),
-        pre_vote: values.parse("--pre-vote", on_or_off)?,
+        pre_vote: values.parse("--pre-vote", parse_on_off)?,
         snapshot_log_bytes: values
             .parse("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?,
-        color: color(values, no_color)?,
-        faults: values.parse("--faults", on_or_off)?,
+        color: resolve_color(values, no_color)?,
+        faults: values.parse("--faults", parse_on_off)?,
         stop_with_stdin,
     })
 }
 
-fn cluster(values: &RawValues) -> Result<Cluster, String> {
-    let by_size = values.parse("--cluster-size", Cluster::parse_size)?;
-    let size = by_size.size();
-    let cluster = values.parse_optional("--peers", Cluster::parse_numbered)?.unwrap_or(by_size);
+fn parse_cluster(values: &RawValues) -> Result<Cluster, String> {
+    let default_cluster = values.parse("--cluster-size", Cluster::parse_size)?;
+    let size = default_cluster.size();
+    let cluster = values.parse_optional("--peers", Cluster::parse_numbered)?.unwrap_or(default_cluster);
     if values.0.contains_key("--cluster-size") && cluster.size() != size {
         return Err(format!(
             "{}: expected {size} members to match {}, got {}; set only one of the two",
@@ -271,10 +276,10 @@ fn cluster(values: &RawValues) -> Result<Cluster, String> {
     Ok(cluster)
 }
 
-fn election_timeout(value: &str) -> Result<(u64, u64), String> {
+fn parse_election_timeout(value: &str) -> Result<(u64, u64), String> {
     let limits = ELECTION_TIMEOUT_LIMITS_MS;
-    let bound = |text: &str| number(text).filter(|number| limits.contains(number));
-    let bounds = value.split_once('-').and_then(|(low, high)| Some((bound(low)?, bound(high)?)));
+    let parse_bound = |text: &str| number(text).filter(|number| limits.contains(number));
+    let bounds = value.split_once('-').and_then(|(low, high)| Some((parse_bound(low)?, parse_bound(high)?)));
     // With equal bounds, all nodes would time out together, and every election would be a split vote (§5.2).
     bounds.filter(|(low, high)| low < high).ok_or_else(|| {
         let (min, max) = (limits.start(), limits.end());
@@ -282,7 +287,7 @@ fn election_timeout(value: &str) -> Result<(u64, u64), String> {
     })
 }
 
-fn on_or_off(value: &str) -> Result<bool, String> {
+fn parse_on_off(value: &str) -> Result<bool, String> {
     match value {
         "on" => Ok(true),
         "off" => Ok(false),
@@ -310,12 +315,12 @@ impl Settings {
 }
 
 fn help() -> String {
-    let setting = |setting: &Setting| {
-        let Setting { flag, value, variable, default, help } = setting;
+    let format_setting = |setting: &Setting| {
+        let Setting { flag, placeholder, variable, default, help } = setting;
         let default = if *default == "required" { "required".to_string() } else { format!("default {default}") };
-        format!("  {flag} {value}  [{variable}, {default}]\n      {help}\n")
+        format!("  {flag} {placeholder}  [{variable}, {default}]\n      {help}\n")
     };
-    let settings: String = SETTINGS.iter().map(setting).collect();
+    let settings: String = SETTINGS.iter().map(format_setting).collect();
     format!(
         "Run one node of a raft-lab cluster.
 

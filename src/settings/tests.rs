@@ -5,13 +5,13 @@
 //! standard input is closed.
 use super::*;
 
-fn read_with(args: &[&str], environment: &[(&str, &str)]) -> Result<Wanted, String> {
+fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<Wanted, String> {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
     read(&args, |name| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string()))
 }
 
-fn settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
-    match read_with(args, environment) {
+fn parse_settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
+    match parse(args, environment) {
         Ok(Wanted::Run(settings)) => *settings,
         other => panic!("{other:?}"),
     }
@@ -19,39 +19,42 @@ fn settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
 
 #[test]
 fn defaults_match_the_lab() {
-    let node = settings(&["2"], &[]);
-    assert_eq!(node.id, NodeId(2));
-    assert_eq!(node.cluster, Cluster::of_size(3).unwrap());
-    assert_eq!(node.listen, "0.0.0.0:1234");
-    assert_eq!(node.data_dir, PathBuf::from("data/node_2"));
-    assert_eq!(node.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s");
-    assert!(node.pre_vote && !node.faults && !node.stop_with_stdin);
-    assert_eq!((node.color, node.snapshot_log_bytes), (Color::Auto, 4 * 1024 * 1024));
+    let settings = parse_settings(&["2"], &[]);
+    assert_eq!(settings.id, NodeId(2));
+    assert_eq!(settings.cluster, Cluster::of_size(3).unwrap());
+    assert_eq!(settings.listen, "0.0.0.0:1234");
+    assert_eq!(settings.data_dir, PathBuf::from("data/node_2"));
+    assert_eq!(settings.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s");
+    assert!(settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
+    assert_eq!((settings.color, settings.snapshot_log_bytes), (Color::Auto, 4 * 1024 * 1024));
 }
 
 #[test]
 fn flags_override_variables_and_empty_variables_are_unset() {
     let environment = [("NODE_ID", "1"), ("CLUSTER_SIZE", "5"), ("PRE_VOTE", "off"), ("PEERS", ""), ("COLOR", "never")];
-    let node = settings(&["--id=4", "--color", "always", "--faults=on", "--stop-with-stdin"], &environment);
-    assert_eq!((node.id, node.cluster.size(), node.pre_vote), (NodeId(4), 5, false));
-    assert_eq!(node.color, Color::Always);
-    let compose = [("COLOR", "always"), ("NO_COLOR", "")];
-    assert_eq!(settings(&["1"], &compose).color, Color::Always);
-    let no_color = [("COLOR", "always"), ("NO_COLOR", "1")];
-    assert_eq!(settings(&["1"], &no_color).color, Color::Never, "NO_COLOR=1 docker compose up");
-    assert_eq!(settings(&["1", "--color=always"], &no_color).color, Color::Always);
-    assert_eq!(settings(&["1", "--color=auto"], &no_color).color, Color::Never);
-    assert!(node.stop_with_stdin && node.faults);
-    assert_eq!(node.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off, faults on");
+    let settings = parse_settings(&["--id=4", "--color", "always", "--faults=on", "--stop-with-stdin"], &environment);
+    assert_eq!((settings.id, settings.cluster.size(), settings.pre_vote), (NodeId(4), 5, false));
+    assert_eq!(settings.color, Color::Always);
+    let compose_env = [("COLOR", "always"), ("NO_COLOR", "")];
+    assert_eq!(parse_settings(&["1"], &compose_env).color, Color::Always);
+    let no_color_env = [("COLOR", "always"), ("NO_COLOR", "1")];
+    assert_eq!(parse_settings(&["1"], &no_color_env).color, Color::Never, "NO_COLOR=1 docker compose up");
+    assert_eq!(parse_settings(&["1", "--color=always"], &no_color_env).color, Color::Always);
+    assert_eq!(parse_settings(&["1", "--color=auto"], &no_color_env).color, Color::Never);
+    assert!(settings.stop_with_stdin && settings.faults);
+    assert_eq!(settings.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off, faults on");
 }
 
 #[test]
 fn peers_set_the_addresses_and_the_listen_port() {
-    let node = settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
-    assert_eq!((node.cluster.size(), node.listen.as_str()), (2, "0.0.0.0:7001"));
-    let node = settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
-    assert_eq!(node.shown().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
-    assert_eq!(settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes, 256);
+    let settings = parse_settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
+    assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "0.0.0.0:7001"));
+    let settings = parse_settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
+    assert_eq!(settings.shown().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
+    assert_eq!(
+        parse_settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes,
+        256
+    );
 }
 
 /// Invalid values of single settings are tested in tests/nodes/settings.rs.
@@ -78,13 +81,13 @@ fn inconsistent_settings_are_rejected() {
             "--data-dir: expected at most 4096 bytes without control characters, got \"a\\nb\"",
         ),
     ] {
-        assert_eq!(read_with(args, &[]), Err(error.to_string()), "{args:?}");
+        assert_eq!(parse(args, &[]), Err(error.to_string()), "{args:?}");
     }
 }
 
 #[test]
 fn help_fits_a_terminal() {
-    let Ok(Wanted::Print(help)) = read_with(&["--help"], &[]) else { panic!() };
+    let Ok(Wanted::Print(help)) = parse(&["--help"], &[]) else { panic!() };
     for line in help.lines() {
         assert!(line.chars().count() <= 80, "{line}");
     }

@@ -15,11 +15,11 @@ const LANES: usize = 4;
 const BLOCKS_PER_LANE: usize = 32;
 
 /// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
-static TABLES: [[u32; 256]; 8] = tables();
+static TABLES: [[u32; 256]; 8] = build_tables();
 /// `SHIFT[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
 static SHIFT: [[u32; 256]; 4] = build_shift_tables();
 
-const fn tables() -> [[u32; 256]; 8] {
+const fn build_tables() -> [[u32; 256]; 8] {
     let mut tables = [[0; 256]; 8];
     let mut byte = 0;
     while byte < 256 {
@@ -48,22 +48,22 @@ const fn tables() -> [[u32; 256]; 8] {
 /// Builds [`SHIFT`]. Without the initial and final XOR, the CRC is linear. The entry for a byte is therefore the XOR of
 /// the entries for its set bits.
 const fn build_shift_tables() -> [[u32; 256]; 4] {
-    let bytes = tables()[0];
+    let byte_table = build_tables()[0];
     let mut shift = [[0; 256]; 4];
     let mut bit = 0;
     while bit < 32 {
         let mut crc: u32 = 1 << bit;
-        let mut zero = 0;
-        while zero < 8 * BLOCKS_PER_LANE {
-            crc = (crc >> 8) ^ bytes[(crc & 0xff) as usize];
-            zero += 1;
+        let mut zero_bytes = 0;
+        while zero_bytes < 8 * BLOCKS_PER_LANE {
+            crc = (crc >> 8) ^ byte_table[(crc & 0xff) as usize];
+            zero_bytes += 1;
         }
         // Fill in all byte values whose highest set bit is this one.
-        let (table, high) = (bit / 8, 1 << (bit % 8));
-        let mut rest = 0;
-        while rest < high {
-            shift[table][high + rest] = shift[table][rest] ^ crc;
-            rest += 1;
+        let (table, high_bit) = (bit / 8, 1 << (bit % 8));
+        let mut low_bits = 0;
+        while low_bits < high_bit {
+            shift[table][high_bit + low_bits] = shift[table][low_bits] ^ crc;
+            low_bits += 1;
         }
         bit += 1;
     }
@@ -89,8 +89,8 @@ pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
         }
         crc = shift_lane(shift_lane(shift_lane(a) ^ b) ^ c) ^ d;
     }
-    for bytes in &blocks[groups.len() * LANES * BLOCKS_PER_LANE..] {
-        crc = update_block(crc, *bytes);
+    for block in &blocks[groups.len() * LANES * BLOCKS_PER_LANE..] {
+        crc = update_block(crc, *block);
     }
     for byte in rest {
         crc = (crc >> 8) ^ TABLES[0][((crc ^ u32::from(*byte)) & 0xff) as usize];

@@ -19,11 +19,11 @@ impl<'a> Fields<'a> {
 
     /// Returns the value of the first field with this name. `name` includes the `=`.
     fn value(&self, name: &str) -> Option<&'a str> {
-        let (mut quoted, mut escaped) = (false, false);
+        let (mut in_quotes, mut escaped) = (false, false);
         let mut words = self.rest.split(|c| {
-            quoted ^= c == '"' && !escaped;
+            in_quotes ^= c == '"' && !escaped;
             escaped = c == '\\' && !escaped;
-            c == ' ' && !quoted
+            c == ' ' && !in_quotes
         });
         words.find_map(|word| word.strip_prefix(name))
     }

@@ -49,15 +49,15 @@ pub struct Form<T> {
 /// Generates the encoder and the parser of an enum from a table. If two rows start with the same word, the one with
 /// more keywords must come first. A variant may have several rows, distinguished by field patterns or an `if` guard.
 macro_rules! lines {
-    ($type:ident: $($words:literal $variant:ident $fields:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];)+) => {
+    ($type:ident: $($keywords:literal $variant:ident $fields:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];)+) => {
         #[allow(unused, reason = "not every table needs all of this")]
         impl $type {
             /// The keywords of each row.
-            const ROWS: &[&str] = &[$($words),+];
+            const ROWS: &[&str] = &[$($keywords),+];
 
             /// Returns the words that a line may start with.
             pub fn kinds() -> Vec<&'static str> {
-                let kinds = $type::ROWS.iter().filter_map(|words| words.split(' ').next());
+                let kinds = $type::ROWS.iter().filter_map(|keywords| keywords.split(' ').next());
                 let mut kinds: Vec<&str> = kinds.filter(|kind| !kind.is_empty()).collect();
                 kinds.dedup();
                 kinds
@@ -66,7 +66,7 @@ macro_rules! lines {
             /// Returns the keywords that start this value's line.
             fn first_words(&self) -> &'static str {
                 match self {
-                    $($type::$variant $fields $(if $guard)? => $words,)+
+                    $($type::$variant $fields $(if $guard)? => $keywords,)+
                 }
             }
 
@@ -84,23 +84,23 @@ macro_rules! lines {
             fn take_fields(word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
                 // If no row matches, report the error of the row that parsed the most input. The sender most likely
                 // meant that row.
-                let (mut least, mut wrong) = (usize::MAX, None);
-                $(if let Some(mut line) = tokens.after_words(word, $words) {
-                    let mut read = || {
+                let (mut min_rest, mut best_error) = (usize::MAX, None);
+                $(if let Some(mut line) = tokens.after_words(word, $keywords) {
+                    let mut parse = || {
                         $(let $field = lines!(@take $label line)?;)*
                         Ok($type::$variant $fields)
                     };
-                    let (read, left) = (read(), line.clone().rest().len());
-                    match read {
-                        Ok(read) if left <= least => {
+                    let (result, rest_len) = (parse(), line.clone().rest().len());
+                    match result {
+                        Ok(value) if rest_len <= min_rest => {
                             *tokens = line;
-                            return Ok(read);
+                            return Ok(value);
                         }
-                        Err(why) if left < least => (least, wrong) = (left, Some(why)),
+                        Err(error) if rest_len < min_rest => (min_rest, best_error) = (rest_len, Some(error)),
                         _ => {}
                     }
                 })+
-                Err(wrong.unwrap_or_else(|| tokens.unknown(&$type::kinds(), word)))
+                Err(best_error.unwrap_or_else(|| tokens.unknown(&$type::kinds(), word)))
             }
         }
     };

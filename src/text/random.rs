@@ -113,9 +113,9 @@ mod tests {
     fn durations_stay_in_their_range() {
         let mut random = Random::from_seed(8);
         let (min, max) = (Duration::from_nanos(6), Duration::from_nanos(10));
-        let drawn: std::collections::BTreeSet<Duration> = (0..1000).map(|_| random.duration(min, max)).collect();
-        assert_eq!(drawn.len(), 5);
-        assert_eq!((drawn.first(), drawn.last()), (Some(&min), Some(&max)));
+        let samples: std::collections::BTreeSet<Duration> = (0..1000).map(|_| random.duration(min, max)).collect();
+        assert_eq!(samples.len(), 5);
+        assert_eq!((samples.first(), samples.last()), (Some(&min), Some(&max)));
         assert_eq!(random.duration(max, min), max);
     }
 

@@ -16,13 +16,13 @@ pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
 pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
     let (chunks, _) = bytes.as_chunks::<CHUNK_BYTES>();
     let has_no_match = |chunk: &&[u8; CHUNK_BYTES]| {
-        let mut any = 0;
+        let mut any_match = 0;
         for byte in *chunk {
-            any |= predicate(*byte);
+            any_match |= predicate(*byte);
         }
-        any == 0
+        any_match == 0
     };
-    let skipped = chunks.iter().take_while(has_no_match).count();
-    let rest = &bytes[skipped * CHUNK_BYTES..];
-    skipped * CHUNK_BYTES + rest.iter().position(|byte| predicate(*byte) != 0).unwrap_or(rest.len())
+    let skipped_chunks = chunks.iter().take_while(has_no_match).count();
+    let rest = &bytes[skipped_chunks * CHUNK_BYTES..];
+    skipped_chunks * CHUNK_BYTES + rest.iter().position(|byte| predicate(*byte) != 0).unwrap_or(rest.len())
 }

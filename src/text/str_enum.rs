@@ -1,18 +1,18 @@
 /// Defines an enum with one string per variant, and generates `ALL`, `name` and `Display` for it.
 macro_rules! str_enum {
-    ($(#[$about:meta])* $type:ident: $($(#[$doc:meta])* $variant:ident $word:literal,)+) => {
-        $(#[$about])*
+    ($(#[$enum_attr:meta])* $type:ident: $($(#[$variant_attr:meta])* $variant:ident $name:literal,)+) => {
+        $(#[$enum_attr])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $type {
-            $($(#[$doc])* $variant,)+
+            $($(#[$variant_attr])* $variant,)+
         }
 
         impl $type {
-            pub const ALL: [$type; [$($word),+].len()] = [$($type::$variant),+];
+            pub const ALL: [$type; [$($name),+].len()] = [$($type::$variant),+];
 
             pub fn name(self) -> &'static str {
                 match self {
-                    $($type::$variant => $word,)+
+                    $($type::$variant => $name,)+
                 }
             }
         }

@@ -10,11 +10,11 @@ use crate::effort::cases;
 /// Returns a random string, biased towards characters that are part of the line syntax or need escaping.
 pub fn random_text(random: &mut Random) -> String {
     let special = ['"', '\\', '\n', '\r', '\t', '\0', '\u{1f}', '\u{7f}', '\u{80}', '\u{9f}', '\u{a0}', 'é'];
-    let more = ['\u{61c}', 'ا', '\u{200e}', '\u{2028}', '\u{202e}', '\u{2069}', '…', '→', '😀', 'u', '{', '}'];
+    let unusual = ['\u{61c}', 'ا', '\u{200e}', '\u{2028}', '\u{202e}', '\u{2069}', '…', '→', '😀', 'u', '{', '}'];
     (0..random.below(12))
         .map(|_| match random.below(4) {
             0 => special[random.below(12) as usize],
-            1 => more[random.below(12) as usize],
+            1 => unusual[random.below(12) as usize],
             2 => char::from_u32(random.below(0x11_0000) as u32).unwrap_or('x'),
             _ => char::from(b' ' + random.below(95) as u8),
         })
@@ -34,8 +34,8 @@ pub fn assert_round_trip(lines: &[&str], reencode: impl Fn(&str) -> Option<Strin
         for _ in 0..cases(40) {
             let longer = with_longer_strings(line, &mut random);
             assert_eq!(reencode(&longer).as_ref(), Some(&longer));
-            let other = with_another_number(line, &mut random);
-            assert!(reencode(&other).is_none_or(|written| written == other), "{other}");
+            let renumbered = with_another_number(line, &mut random);
+            assert!(reencode(&renumbered).is_none_or(|reencoded| reencoded == renumbered), "{renumbered}");
         }
     }
 }
@@ -44,7 +44,7 @@ pub fn assert_round_trip(lines: &[&str], reencode: impl Fn(&str) -> Option<Strin
 #[track_caller]
 pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String>) {
     let mut random = Random::from_seed(2);
-    let mut accepted = 0;
+    let mut accepted_count = 0;
     for line in lines.iter().cycle().take(cases(100) as usize * lines.len()) {
         let mut corrupted = line.as_bytes().to_vec();
         match random.below(3) {
@@ -57,22 +57,22 @@ pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String
         if corrupted.contains(|c: char| is_hidden(c) && !c.is_control()) {
             continue;
         }
-        if let Some(written) = reencode(&corrupted) {
-            assert_eq!(written, corrupted);
-            accepted += 1;
+        if let Some(reencoded) = reencode(&corrupted) {
+            assert_eq!(reencoded, corrupted);
+            accepted_count += 1;
         }
     }
-    assert!(accepted > lines.len(), "only {accepted} were other lines");
+    assert!(accepted_count > lines.len(), "only {accepted_count} corrupted lines were accepted");
 }
 
 fn with_longer_strings(line: &str, random: &mut Random) -> String {
-    let (mut strings, mut inside, mut longer) = (Strings::default(), false, String::new());
+    let (mut scanner, mut inside, mut longer) = (Strings::default(), false, String::new());
     for c in line.chars() {
-        let was_inside = std::mem::replace(&mut inside, strings.step(c));
+        let was_inside = std::mem::replace(&mut inside, scanner.step(c));
         // Leave empty strings empty, because the format may require that.
         if was_inside && !inside && !longer.ends_with('"') {
-            let more = quote(&random_text(random));
-            longer.push_str(&more[1..more.len() - 1]);
+            let suffix = quote(&random_text(random));
+            longer.push_str(&suffix[1..suffix.len() - 1]);
         }
         longer.push(c);
     }
@@ -80,8 +80,8 @@ fn with_longer_strings(line: &str, random: &mut Random) -> String {
 }
 
 fn with_another_number(line: &str, random: &mut Random) -> String {
-    let digits: Vec<usize> = line.match_indices(|c: char| c.is_ascii_digit()).map(|(at, _)| at).collect();
-    let Some(at) = digits.get(random.below(digits.len() as u64) as usize) else { return line.to_owned() };
+    let digit_offsets: Vec<usize> = line.match_indices(|c: char| c.is_ascii_digit()).map(|(at, _)| at).collect();
+    let Some(at) = digit_offsets.get(random.below(digit_offsets.len() as u64) as usize) else { return line.to_owned() };
     let (before, number) = line.split_at(*at);
     let number_of_any_size = (random.next_u64() >> (11 + random.below(53))).max(1);
     format!("{before}{number_of_any_size}{}", number.trim_start_matches(|c: char| c.is_ascii_digit()))

@@ -81,7 +81,7 @@ pub fn one_of(words: &[&str]) -> String {
 /// A cursor over the tokens of one line. Error messages start with the context set by [`Tokens::about`].
 #[derive(Clone, Debug)]
 pub struct Tokens<'a> {
-    about: &'a str,
+    context: &'a str,
     rest: &'a str,
     /// True until the first token is consumed. That token has no leading space.
     at_start: bool,
@@ -91,7 +91,7 @@ pub struct Tokens<'a> {
 
 impl<'a> Tokens<'a> {
     pub fn new(line: &'a str) -> Tokens<'a> {
-        Tokens { about: "", rest: line, at_start: true, unordered_fields: None }
+        Tokens { context: "", rest: line, at_start: true, unordered_fields: None }
     }
 
     /// Allows the remaining fields to be in any order, and mixed with unknown fields.
@@ -107,13 +107,13 @@ impl<'a> Tokens<'a> {
 
     /// Sets the context that prefixes error messages. It is usually the message type, such as `append-entries`.
     pub fn about(&mut self, name: &'a str) {
-        self.about = name;
+        self.context = name;
     }
 
     /// Creates an error, prefixed with the context.
     pub fn error(&self, message: impl Display) -> TextError {
-        let about = self.about;
-        TextError(if about.is_empty() { message.to_string() } else { format!("{about}: {message}") })
+        let context = self.context;
+        TextError(if context.is_empty() { message.to_string() } else { format!("{context}: {message}") })
     }
 
     /// Creates an "expected …, found …" error for the token called `name`.
@@ -128,10 +128,10 @@ impl<'a> Tokens<'a> {
     }
 
     /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
-    pub fn unknown(&self, kinds: &[&str], word: &str) -> TextError {
+    pub fn unknown(&self, keywords: &[&str], word: &str) -> TextError {
         // Omit the context if it is the unknown word itself.
-        let about = if self.about == word { "" } else { self.about };
-        Tokens { about, ..self.clone() }.wanted(one_of(kinds), word)
+        let context = if self.context == word { "" } else { self.context };
+        Tokens { context, ..self.clone() }.wanted(one_of(keywords), word)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -181,11 +181,11 @@ impl<'a> Tokens<'a> {
 
     /// Returns a cursor positioned after the space-separated `keywords`, or `None` if the line does not start with
     /// them. The caller has already consumed the line's first word, and passes it as `first`.
-    pub fn after_words(&self, first: &str, words: &str) -> Option<Tokens<'a>> {
-        let rest = words.strip_prefix(first)?;
-        let mut line = self.clone();
-        let is_match = rest.is_empty() || (rest.starts_with(' ') && rest[1..].split(' ').all(|word| line.take(word)));
-        is_match.then_some(line)
+    pub fn after_words(&self, first: &str, keywords: &str) -> Option<Tokens<'a>> {
+        let rest = keywords.strip_prefix(first)?;
+        let mut cursor = self.clone();
+        let is_match = rest.is_empty() || (rest.starts_with(' ') && rest[1..].split(' ').all(|word| cursor.take(word)));
+        is_match.then_some(cursor)
     }
 
     /// Consumes the next word if it equals `word`, and returns whether it did.
@@ -218,10 +218,10 @@ impl<'a> Tokens<'a> {
         &mut self,
         name: &str,
         expected: impl Display,
-        read: impl FnOnce(&'a str) -> Option<T>,
+        parse: impl FnOnce(&'a str) -> Option<T>,
     ) -> Result<T, TextError> {
         let word = self.word(name)?;
-        read(word).ok_or_else(|| self.expected(name, expected, word))
+        parse(word).ok_or_else(|| self.expected(name, expected, word))
     }
 
     /// Consumes a quoted string, which may be empty.
@@ -271,11 +271,11 @@ mod tests {
         assert_eq!((number("0"), number("9007199254740991")), (Some(0), Some(MAX_NUMBER)));
         let mut random = Random::from_seed(1);
         for _ in 0..cases(1_000) {
-            let any = random.next_u64() >> random.below(64);
+            let value = random.next_u64() >> random.below(64);
             let mut text = String::new();
-            push_number(&mut text, any);
-            assert_eq!(text, any.to_string());
-            assert_eq!(number(&text), (any <= MAX_NUMBER).then_some(any));
+            push_number(&mut text, value);
+            assert_eq!(text, value.to_string());
+            assert_eq!(number(&text), (value <= MAX_NUMBER).then_some(value));
         }
     }
 
@@ -291,7 +291,7 @@ mod tests {
         }
     }
 
-    fn message<T>(result: Result<T, TextError>) -> String {
+    fn error_message<T>(result: Result<T, TextError>) -> String {
         result.err().map_or("no error".to_string(), |error| error.0)
     }
 
@@ -300,14 +300,17 @@ mod tests {
         let mut tokens = Tokens::new("append-entries term=x");
         tokens.about("append-entries");
         assert!(tokens.literal("append-entries").is_ok());
-        assert_eq!(message(tokens.clone().field::<u64>("prev=")), "append-entries: expected prev=, found \"term=x\"");
         assert_eq!(
-            message(tokens.field::<u64>("term=")),
+            error_message(tokens.clone().field::<u64>("prev=")),
+            "append-entries: expected prev=, found \"term=x\""
+        );
+        assert_eq!(
+            error_message(tokens.field::<u64>("term=")),
             "append-entries: term= expected a number up to 9007199254740991, found \"x\""
         );
-        assert_eq!(message(tokens.field::<u64>("prev=")), "append-entries: expected prev=, found nothing");
-        assert_eq!(message(Tokens::new("").word("a command")), "expected a command, found nothing");
-        assert_eq!(message(Tokens::new("x").string("text")), "text expected a quoted string, found \"x\"");
-        assert_eq!(message(Tokens::new("x y").literal("y")), "the line expected \"y\", found \"x\"");
+        assert_eq!(error_message(tokens.field::<u64>("prev=")), "append-entries: expected prev=, found nothing");
+        assert_eq!(error_message(Tokens::new("").word("a command")), "expected a command, found nothing");
+        assert_eq!(error_message(Tokens::new("x").string("text")), "text expected a quoted string, found \"x\"");
+        assert_eq!(error_message(Tokens::new("x y").literal("y")), "the line expected \"y\", found \"x\"");
     }
 }

@@ -37,9 +37,9 @@ pub struct Utf8<R> {
     input: R,
     order: ByteOrder,
     /// Input that cannot be decoded yet: an incomplete code unit or surrogate pair.
-    bytes: Vec<u8>,
+    undecoded: Vec<u8>,
     /// UTF-8 output that the caller has not read yet.
-    text: VecDeque<u8>,
+    output: VecDeque<u8>,
 }
 
 /// A byte that never occurs in valid UTF-8.
@@ -47,27 +47,27 @@ const INVALID_BYTE: u8 = 0xff;
 
 impl<R: BufRead> Utf8<R> {
     pub fn new(input: R, order: ByteOrder) -> Utf8<R> {
-        Utf8 { input, order, bytes: Vec::new(), text: VecDeque::new() }
+        Utf8 { input, order, undecoded: Vec::new(), output: VecDeque::new() }
     }
 
     fn decode(&mut self, at_eof: bool) {
-        let unit = |pair: &[u8]| match self.order {
+        let code_unit = |pair: &[u8]| match self.order {
             ByteOrder::Little => u16::from_le_bytes([pair[0], pair[1]]),
             ByteOrder::Big => u16::from_be_bytes([pair[0], pair[1]]),
         };
-        let mut units: Vec<u16> = self.bytes.chunks_exact(2).map(unit).collect();
+        let mut units: Vec<u16> = self.undecoded.chunks_exact(2).map(code_unit).collect();
         // Keep a trailing high surrogate until its low surrogate arrives.
         units.pop_if(|last| !at_eof && (0xd800..0xdc00).contains(last));
-        self.bytes.drain(..2 * units.len());
+        self.undecoded.drain(..2 * units.len());
         for char in char::decode_utf16(units) {
             match char {
-                Ok(char) => self.text.extend(char.encode_utf8(&mut [0; 4]).bytes()),
-                Err(_) => self.text.push_back(INVALID_BYTE),
+                Ok(char) => self.output.extend(char.encode_utf8(&mut [0; 4]).bytes()),
+                Err(_) => self.output.push_back(INVALID_BYTE),
             }
         }
-        if at_eof && !self.bytes.is_empty() {
-            self.bytes.clear();
-            self.text.push_back(INVALID_BYTE);
+        if at_eof && !self.undecoded.is_empty() {
+            self.undecoded.clear();
+            self.output.push_back(INVALID_BYTE);
         }
     }
 }
@@ -75,15 +75,15 @@ impl<R: BufRead> Utf8<R> {
 impl<R: BufRead> Read for Utf8<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let mut at_eof = false;
-        while self.text.is_empty() && !at_eof {
+        while self.output.is_empty() && !at_eof {
             let bytes = self.input.fill_buf()?;
             let count = bytes.len();
-            self.bytes.extend_from_slice(bytes);
+            self.undecoded.extend_from_slice(bytes);
             self.input.consume(count);
             at_eof = count == 0;
             self.decode(at_eof);
         }
-        self.text.read(out)
+        self.output.read(out)
     }
 }
 
@@ -100,10 +100,10 @@ mod tests {
         for (bytes, order) in [(little, ByteOrder::Little), (big, ByteOrder::Big)] {
             assert_eq!(ByteOrder::of(&bytes), Some(order));
             for size in [1, 2, 3, 7, 100] {
-                let mut read = String::new();
+                let mut output = String::new();
                 let mut input = Utf8::new(BufReader::with_capacity(size, &bytes[..]), order);
-                assert_eq!(input.read_to_string(&mut read).ok(), Some(text.len()));
-                assert_eq!(read, text, "{size} bytes at a time");
+                assert_eq!(input.read_to_string(&mut output).ok(), Some(text.len()));
+                assert_eq!(output, text, "{size} bytes at a time");
             }
         }
         assert_eq!(ByteOrder::of(text.as_bytes()), None);
@@ -112,9 +112,9 @@ mod tests {
     #[test]
     fn incomplete_character_becomes_invalid_utf8() {
         for truncated in [&[b'a', 0, 0x3e, 0xd8][..], &[b'a', 0, b'b'], &[b'a', 0, 0x3e, 0xd8, b'b', 0]] {
-            let mut read = Vec::new();
-            assert!(Utf8::new(truncated, ByteOrder::Little).read_to_end(&mut read).is_ok());
-            assert_eq!(&read[..2], [b'a', INVALID_BYTE]);
+            let mut output = Vec::new();
+            assert!(Utf8::new(truncated, ByteOrder::Little).read_to_end(&mut output).is_ok());
+            assert_eq!(&output[..2], [b'a', INVALID_BYTE]);
         }
     }
 }

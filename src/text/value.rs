@@ -12,9 +12,9 @@ pub trait Word: Sized {
 
 /// Implements [`Word`] for each type from a description of its format, an encoder, and a parser.
 macro_rules! values {
-    ($($type:ty: $like:literal, $push:expr, $read:expr;)+) => {$(
+    ($($type:ty: $description:literal, $push:expr, $parse:expr;)+) => {$(
         impl Word for $type {
-            const LIKE: &'static str = $like;
+            const LIKE: &'static str = $description;
 
             fn push_value(&self, out: &mut String) {
                 let push: fn(&mut String, &$type) = $push;
@@ -22,8 +22,8 @@ macro_rules! values {
             }
 
             fn read(word: &str) -> Option<$type> {
-                let read: fn(&str) -> Option<$type> = $read;
-                read(word)
+                let parse: fn(&str) -> Option<$type> = $parse;
+                parse(word)
             }
         }
     )+};
