@@ -1,9 +1,9 @@
-//! Rejects cross-site requests, so that only programs and the server's own pages can use it.
+//! Rejects cross-site requests, so that only non-browser clients and the server's own pages can use the server.
 //!
 //! Any web page can make a browser send requests to a server on the local machine. Three checks block them:
 //!
-//! - Host must be an IP address or a known name, because a page's owner can point its name at any address (DNS
-//!   rebinding).
+//! - Host must be an IP address or a known name. Otherwise an attacker could point the name of their own site at this
+//!   server, and the browser would treat the requests as same-origin (DNS rebinding).
 //! - Origin, if present, must be this server. Browsers set it to the requesting page, and other programs omit it.
 //! - A POST must have a Content-Type that HTML forms cannot send. A script on another site then needs a CORS preflight
 //!   request, which this server does not approve.
@@ -23,7 +23,7 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
         let host = shorten(&head.host);
         return reject(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
-    // Behind a TLS proxy the page has https; the host and its port are the same.
+    // Behind a TLS proxy, the page's origin starts with https, but has the same host and port.
     let allowed = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
     match head.header_values("origin").find(|origin| !allowed.iter().any(|url| url.eq_ignore_ascii_case(origin))) {
         None => Ok(()),

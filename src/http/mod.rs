@@ -22,7 +22,7 @@ pub mod xml_rpc;
 /// The maximum number of open connections, across all listeners. A further connection evicts the longest-idle one. If
 /// none is idle and none closes soon, the client gets a 503.
 pub const MAX_CONNECTIONS: usize = 128;
-/// How long a new connection waits for a free slot. The timer restarts whenever another connection gets one.
+/// How long a new connection waits at that limit. The timer restarts whenever another connection is accepted.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;
@@ -47,6 +47,7 @@ pub const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The stack size of a connection's thread, in bytes.
 const STACK_SIZE: usize = 512 * 1024;
 
 /// The recognized methods (RFC 9110, RFC 5789). A resource may reject them with a 405; any other method gets a 501.
@@ -66,7 +67,7 @@ pub struct Head {
     pub query: Option<String>,
     /// The `host[:port]` from the request target if it has one, and otherwise from the Host header.
     pub host: String,
-    /// True for HTTP/1.0, where Host is optional and the connection closes unless the client requests keep-alive.
+    /// True for HTTP/1.0, false for HTTP/1.1. In 1.0, Host is optional, and keep-alive must be requested.
     pub old: bool,
     /// True if the client waits for `100 Continue` before it sends the body.
     expects_continue: bool,
@@ -84,6 +85,7 @@ enum Framing {
 
 pub struct Response {
     pub status: u16,
+    /// The headers, as names and values.
     pub fields: Vec<(&'static str, String)>,
     pub body: String,
     /// If set, streams the body from the connection's thread. The connection closes afterward.
@@ -93,7 +95,7 @@ pub struct Response {
 /// Produces a streamed body by calling the given write function for each chunk, until it is done or a write fails.
 pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
 
-/// A rejected request: the response status, and the reason.
+/// A rejected request: the response status, and the reason (`why`).
 #[derive(Debug, PartialEq, Eq)]
 pub struct HttpError {
     pub status: u16,
@@ -106,7 +108,7 @@ pub trait Service {
     type Admitted;
     /// Checks a request before its body is read. An `Err` is sent as the response.
     fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;
-    /// Handles an admitted request.
+    /// Handles a request that [`Service::admit`] has accepted, and returns the response.
     fn answer(&self, head: &Head, body: Vec<u8>, guard: Self::Admitted) -> Response;
     /// Builds the response for a request that the server has rejected.
     fn refuse(&self, error: &HttpError) -> Response;
@@ -167,6 +169,7 @@ impl Response {
         self
     }
 
+    /// Serializes the response. `without_body` is for HEAD requests, and `close` adds `Connection: close`.
     fn encode(&self, without_body: bool, close: bool) -> Vec<u8> {
         let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
         for (name, value) in &self.fields {
@@ -371,7 +374,8 @@ impl From<HttpError> for ReadError {
 /// Reads requests from a [`ByteSource`].
 struct RequestReader<S> {
     source: S,
-    /// Unconsumed input. Except while a body is read, it is at most a head or a chunk-size line, plus one read.
+    /// Unconsumed input. Unless a body is being read, it holds at most one head or chunk-size line, and the extra bytes
+    /// of the last read.
     bytes: Vec<u8>,
 }
 
@@ -386,6 +390,8 @@ impl<S: ByteSource> RequestReader<S> {
         let mut buffer = [0; 8 * 1024];
         match self.source.read_with_deadline(&mut buffer, deadline) {
             Ok(0) => Err(ReadError::Disconnected),
+            // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a
+            // client could keep a request open by sending one byte at a time.
             Ok(count) if Instant::now() < deadline + Duration::from_millis(100) => {
                 self.bytes.extend_from_slice(&buffer[..count]);
                 Ok(())
@@ -446,7 +452,8 @@ impl<S: ByteSource> RequestReader<S> {
         Ok(self.split_front(length))
     }
 
-    /// Removes and returns the first `length` bytes. They take the allocation along, so an idle connection stays small.
+    /// Removes and returns the first `length` bytes. The result takes over the buffer's allocation, so that a
+    /// connection does not keep a large buffer after a large body.
     fn split_front(&mut self, length: usize) -> Vec<u8> {
         let rest = self.bytes.split_off(length);
         std::mem::replace(&mut self.bytes, rest)

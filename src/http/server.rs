@@ -1,4 +1,7 @@
 //! Accepts HTTP connections, and serves each one on its own thread.
+//!
+//! [`Slots`] limits the number of open connections. Each connection holds one [`Slot`], and may be evicted for a new
+//! connection while it is marked idle.
 
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -29,7 +32,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
         };
         let (thread_stream, thread_service) = (stream.clone(), service.clone());
         let thread = thread::Builder::new().name("http".to_string()).stack_size(STACK_SIZE);
-        // The thread's result, the error that ended the connection, is ignored.
+        // The thread returns the I/O error that ended the connection, if any. Nobody joins it, so that is ignored.
         if let Err(error) = thread.spawn(move || talk(&thread_stream, Vec::new(), &*thread_service, &slot)) {
             let reason =
                 format!("cannot start a thread: {error}; help: raise the thread limit, or close some connections");
@@ -44,6 +47,7 @@ fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: St
     let response = service.refuse(&HttpError { status: 503, why: reason }).with("Retry-After", 1);
     write_with_timeout(stream, &response.encode(false, true), Duration::from_millis(10))?;
     stream.shutdown(Shutdown::Write)?;
+    // Discard the request if it has arrived. Closing with unread input would reset the connection and lose the 503.
     stream.read_with_deadline(&mut [0; 8 * 1024], Instant::now()).map(drop)
 }
 
@@ -78,6 +82,7 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
     let head = input.read_head()?;
     let disconnected = |_| ReadError::Disconnected;
     let (admitted, has_body) = (service.admit(&head), head.longest_body() > 0);
+    // The body of a rejected request stays unread, so the connection cannot be used for another request.
     let mut close = head.wants_close() || (admitted.is_err() && has_body);
     let mut response = match admitted {
         Err(response) => response,

@@ -229,8 +229,8 @@ fn random_input_does_not_panic() {
     );
 }
 
-/// Echoes each request. It rejects `/admit` before reading the body, and keeps `/stream` open until a client requests
-/// `/end`.
+/// A service that echoes each request, and records it in the shared list. It rejects `/admit` before reading the body,
+/// and keeps `/stream` open until a client requests `/end`.
 struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
@@ -262,6 +262,7 @@ impl Service for Echo {
 
 struct Server {
     address: std::net::SocketAddr,
+    /// The server's pool of connection slots. Each open connection holds one.
     slots: Arc<Slots>,
 }
 
@@ -412,7 +413,7 @@ fn a_streaming_connection_is_not_evicted() {
     assert_eq!(rest(page), "ended");
 }
 
-/// Opens one connection per request, like `ab` or a student's web page, with more clients than there are slots.
+/// Opens one connection per request, like ApacheBench or a student's web page. The clients outnumber the slots.
 #[test]
 fn short_lived_connections_are_never_rejected() {
     const CLIENTS: usize = MAX_CONNECTIONS + 40;

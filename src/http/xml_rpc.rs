@@ -205,9 +205,10 @@ fn escape(text: &str) -> String {
 
 struct XmlReader<'a> {
     rest: &'a str,
-    /// The name of a self-closing tag that was just consumed. `<name/>` is treated as `<name></name>`, so its `</name>`
-    /// is pending.
+    /// The tag's name if the last consumed tag was self-closing. `<name/>` is treated as `<name></name>`, so the next
+    /// tag to consume is the implied `</name>`.
     self_closing: Option<&'a str>,
+    /// The number of values parsed so far.
     value_count: usize,
 }
 
@@ -239,6 +240,7 @@ impl<'a> XmlReader<'a> {
         Some(name)
     }
 
+    /// Consumes the next tag if its name is `tag`. Returns true if it did.
     fn consume(&mut self, tag: &str) -> bool {
         match self.self_closing {
             Some(name) if tag.strip_prefix('/') == Some(name) => self.self_closing.take().is_some(),
@@ -251,6 +253,7 @@ impl<'a> XmlReader<'a> {
         if self.consume(tag) { Ok(()) } else { Err(format!("expected <{tag}>, got {}", shorten(self.rest.trim()))) }
     }
 
+    /// Like `expect`, but also checks that the message ends after the tag.
     fn expect_last(&mut self, tag: &str) -> Result<(), String> {
         self.expect(tag)?;
         if self.rest.trim().is_empty() { Ok(()) } else { Err(format!("expected nothing after <{tag}>")) }
@@ -317,7 +320,7 @@ impl<'a> XmlReader<'a> {
         Ok(members)
     }
 
-    /// Reads the text up to the next tag, resolving references and CDATA sections and skipping comments.
+    /// Reads the text up to the next tag. Resolves references such as `&amp;` and CDATA sections, and skips comments.
     fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
         while self.self_closing.is_none() {
@@ -384,6 +387,7 @@ mod tests {
         Value::Text(text.to_string())
     }
 
+    /// Returns the XML of a call. `params` is already XML.
     fn call(method: &str, params: &str) -> String {
         format!("<?xml version='1.0'?>\n<methodCall>\n<methodName>{method}</methodName>\n{params}\n</methodCall>\n")
     }

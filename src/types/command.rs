@@ -1,4 +1,8 @@
 //! Log entries and their commands, with size limits.
+//!
+//! The state machine maps keys to lists of strings. A write may carry a [`Session`], a client id and a sequence number,
+//! so that a retry is not applied twice. A *disk* is a node's data directory, identified by a random id. The log
+//! records these ids, so that a node that has lost its data is detected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,8 +19,8 @@ pub const MAX_VALUES: usize = 1024;
 /// The key that holds the lab's log of strings. Its list is append-only.
 pub const LOG_KEY: &str = "log";
 
-/// The memory overhead of a string: a pointer, the reference counts, and the allocator's overhead. Do not change it:
-/// all nodes must compute the same store size.
+/// The memory overhead of one string, in bytes: a pointer, the reference counts, and the allocator's overhead. Do not
+/// change it: it counts toward the size limit of the state machine, which all nodes must compute identically.
 pub const VALUE_BYTES: usize = 64;
 
 /// An upper bound on the encoded size of an entry without its strings: index, term, session and keywords.
@@ -34,13 +38,13 @@ pub struct Entry {
 pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// A no-op that also registers disks. A leader appends it in place of `Noop`, or later in its term.
+    /// A no-op that also registers the disk ids of nodes. A leader appends it in place of `Noop`, or later in its term.
     Names(Arc<Names>),
     /// Appends a string to the lab's log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
     /// Replaces or extends the list at a key. With a session, it is applied at most once.
     Write { session: Option<Session>, write: Arc<KeyWrite> },
-    /// Trusts the node with a new disk, once the entry is committed. The contents of its old disk are lost.
+    /// Accepts a node again after it has lost its data. Once the entry is committed, `disk` is its registered disk.
     Readmit { node: NodeId, disk: DiskId },
 }
 
@@ -50,8 +54,8 @@ pub struct KeyWrite {
     pub kind: WriteKind,
     pub key: Arc<str>,
     pub values: Vec<Arc<str>>,
-    /// Set if the entry uses the simpler quoting of the first released version. It must be re-encoded with the same
-    /// quoting, because the running checksum covers the text.
+    /// True if the entry uses the quoting of the first release, which escaped fewer characters. Such an entry must be
+    /// re-encoded with the same quoting, because the log's checksum covers the encoded strings.
     pub plain: bool,
 }
 
@@ -64,11 +68,11 @@ str_enum! {
     Append "append-to",
 }
 
-/// The payload of [`Command::Names`]: the disks of the nodes that no earlier entry has registered.
+/// The payload of [`Command::Names`]: the disk ids of the nodes that no earlier entry has registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
-    /// Set only in the first entry that registers disks. This is the first entry of the log, unless the log was created
-    /// in data format 1.
+    /// The cluster id, set only in the first entry that registers disks. That is the first entry of the log, unless the
+    /// log dates from version 1 of the on-disk format.
     pub cluster: Option<ClusterId>,
     pub disks: BTreeMap<NodeId, DiskId>,
 }
@@ -87,7 +91,7 @@ impl KeyWrite {
         }
     }
 
-    /// Returns the total length of the key and the values.
+    /// Returns the total length of the key and the values, in bytes.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.values.iter().map(|value| value.len()).sum::<usize>()
     }

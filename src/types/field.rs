@@ -1,9 +1,10 @@
-//! Formats and parses ids and checksums. The format is the same on the wire, on disk and in events.
+//! Formats and parses ids and checksums. The format is the same on the wire, on disk and in the log output.
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;
 use crate::text::{TextError, Tokens, Word, hex, number, push_hex, push_number, values};
 
+// Each row has a type, a description of its format for error messages, an encoder, and a parser.
 values! {
     // The id of an entry, or `0@0` for the position before the first entry.
     EntryId: "INDEX@TERM or 0@0", |out, id| push_id(out, *id),
@@ -21,6 +22,7 @@ values! {
     u32: "8 hexadecimal digits", |out, sum| push_hex(out, u64::from(*sum), 8), checksum;
 }
 
+// The description of `NodeId` above names node_9.
 const _: () = assert!(MAX_CLUSTER_SIZE == 9);
 
 /// Appends `index@term`. This runs several times per entry, so it avoids the overhead of `fmt`.
@@ -36,7 +38,7 @@ pub fn any_id(text: &str) -> Option<EntryId> {
     Some(EntryId { term: number(term)?, index: number(index)? })
 }
 
-/// Parses the id of an actual entry: `index@term`, both at least 1.
+/// Parses the id of an entry that can exist in a log: `index@term`, both at least 1.
 pub fn real_id(text: &str) -> Option<EntryId> {
     any_id(text).filter(|id| id.index > 0 && id.term > 0)
 }
@@ -46,12 +48,13 @@ pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
     tokens.read_word("the entry", "INDEX@TERM, both at least 1", real_id)
 }
 
-/// Parses a client id in the form `born-nonce`.
+/// Parses a client's session id: the log index `born`, a hyphen, and a nonce of 16 hexadecimal digits.
 pub fn client_id(text: &str) -> Option<ClientId> {
     let (born, nonce) = text.split_once('-')?;
     Some(ClientId { born: number(born)?, nonce: hex(nonce, 16)? })
 }
 
+/// Appends a session id in the format of [`client_id`].
 pub fn push_client(out: &mut String, client: ClientId) {
     push_number(out, client.born);
     out.push('-');

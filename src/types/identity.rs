@@ -1,5 +1,8 @@
-//! The cluster id and the trusted disk of each node. They are replicated in the log, like a cluster configuration
-//! (thesis §4.1).
+//! The cluster id and the disk id of each node, which together detect a node with lost or foreign data.
+//!
+//! A *disk* is a data directory, identified by a random id. A log entry ([`Command::Names`]) *registers* each node's
+//! disk, so the ids are replicated like a cluster configuration (thesis §4.1). A node that returns with a different
+//! disk is not trusted until another entry *readmits* it. Nodes announce their disks in a handshake, the [`Hello`].
 
 use std::collections::BTreeMap;
 
@@ -7,19 +10,19 @@ use super::command::{Command, Entry};
 use super::ids::{ClusterId, DiskId, EntryId, NodeId};
 use crate::text::str_enum;
 
-/// A node's trusted disk.
+/// A node's registered disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
     pub id: DiskId,
-    /// The entry that readmitted the node with this disk, or zero. The node's votes count only in later terms, because
-    /// it may already have voted in that term or an earlier one with the lost disk.
+    /// The entry that readmitted the node with this disk, or zero if the node was never readmitted. Its votes count
+    /// only in terms after that entry's term, because it has forgotten the votes that it cast with the lost disk.
     pub since: EntryId,
 }
 
-/// The cluster id and the trusted disks. Like the state machine, they are derived from the committed entries.
+/// The cluster id and the registered disks. Like the state machine, they are derived from the committed entries.
 ///
-/// A log created in data format 1 has no such entries until a newer leader registers the cluster. Until then, `disks`
-/// also contains the disks that this node has seen in hellos.
+/// A log from version 1 of the on-disk format registers no disks until it gets a leader of a newer version. Until then,
+/// `disks` also contains the disks that peers have announced in their hellos.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: Option<ClusterId>,
@@ -78,9 +81,10 @@ str_enum! {
     NotNamed "not-named",
     /// The node's disk differs from the registered one.
     OtherDisk "other-disk",
-    /// The node's data directory belongs to another cluster. A node reports this about itself if its log conflicts with
-    /// the leader's, because their data are copies of different ages. That case has no name of its own, since released
-    /// clients accept only the names in this list.
+    /// The node's data directory belongs to another cluster.
+    ///
+    /// A node also reports this about itself if its log conflicts with the leader's, as after a restore from backups of
+    /// different ages. That case cannot get its own variant, because released clients reject unknown names.
     OtherCluster "other-cluster",
     /// The entry that readmits the node is not committed yet, or the node does not know that it is.
     BeingReadmitted "being-readmitted",
@@ -94,7 +98,7 @@ pub struct Hello {
     pub size: u64,
     /// The cluster id, if the sender knows it.
     pub cluster: Option<ClusterId>,
-    /// The sender's disk, with the last readmission that the sender knows of.
+    /// The sender's disk id, and its latest readmission as far as the sender knows.
     pub disk: Disk,
 }
 

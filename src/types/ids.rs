@@ -66,13 +66,14 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// The id of a client session (thesis §6.3), displayed as `born-nonce`, for example `17-9f3a01c2d4e5f607`.
-///
-/// `born` is an index that was already committed when the session was created, so all of the session's entries come
-/// after it. This lets `store` distinguish a new session from an evicted one, without a log entry to open the session.
+/// The id of a client session, which lets the state machine detect retried requests (thesis §6.3). Displayed as
+/// `born-nonce`, for example `17-9f3a01c2d4e5f607`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
+    /// An index that was already committed when the session was created. All entries of the session come after it. The
+    /// state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry.
     pub born: Index,
+    /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,
 }
 

@@ -2,6 +2,9 @@
 //!
 //! A request and its reply are separate one-way messages, so a reply repeats the parts of the request that its receiver
 //! needs. The paper's `candidateId` and `leaderId` are not fields: the sender is known from the connection.
+//!
+//! Some extensions deal with lost data. Each data directory has a random id, its [`DiskId`], which the log records. A
+//! node that returns with a different disk id is ignored until a log entry *readmits* it with that id.
 
 use std::sync::Arc;
 
@@ -29,8 +32,8 @@ pub struct Message {
 }
 
 impl Message {
-    /// Returns the latest term from which the sender's log is known to have an entry, or 0. For a leader this is its
-    /// current term, because it starts the term by appending an entry.
+    /// Returns the latest term for which this message proves that the sender has a log entry, or 0 if it proves none.
+    /// For a leader this is its current term, because a leader starts its term by appending an entry.
     pub fn shown_term(&self) -> Term {
         match self.body.kind() {
             Kind::FromLeader => self.term,
@@ -39,7 +42,7 @@ impl Message {
         }
     }
 
-    /// Returns a copy in the format of older versions, whose AppendEntries has no checksum.
+    /// Returns a copy without the log checksum (`sum`) of an AppendEntries, as older versions would send it.
     pub fn without_sum(&self) -> Message {
         let mut message = self.clone();
         if let Body::AppendEntries { sum, .. } = &mut message.body {
@@ -84,15 +87,15 @@ pub enum Body {
     /// RequestVote arguments (Figure 2, §5.2).
     ///
     /// - `last`: `lastLogIndex` and `lastLogTerm`.
-    /// - `voter` (extension): the disk with which the receiver was readmitted, if it was. The receiver may not have the
-    ///   readmit entry yet.
+    /// - `voter` (extension): the disk id with which the receiver was readmitted, or `None` if it never was. The
+    ///   receiver may not have the readmit entry yet. If this id is its own, it knows that it may vote again.
     RequestVote { last: EntryId, voter: Option<DiskId> },
     /// RequestVote results (Figure 2). `granted` is `voteGranted`.
     RequestVoteReply { granted: bool },
     /// AppendEntries arguments (Figure 2, §5.3).
     ///
-    /// - `prev`: `prevLogIndex` and `prevLogTerm`. As an extension, term 0 with a nonzero index tells a follower that
-    ///   the leader has no entry at that index, where the follower's snapshot ends.
+    /// - `prev`: `prevLogIndex` and `prevLogTerm`. As an extension, term 0 with a nonzero index means that the leader
+    ///   has no entry at that index. A leader sends this if the follower's snapshot ends beyond the leader's log.
     /// - `commit`: `leaderCommit`.
     /// - `entries`: `entries[]`.
     /// - `heartbeat` (extension): set if the heartbeat timer triggered the message, so that the receiver can log it.
@@ -118,20 +121,22 @@ pub enum Body {
     /// - `offset`: `offset`, in bytes.
     /// - `data`: `data[]`, a chunk of the snapshot's text. There is no `done`: the last chunk ends at `meta.bytes`.
     InstallSnapshot { meta: SnapshotMeta, offset: u64, data: Arc<str> },
-    /// InstallSnapshot results. Figure 13 has only the term, so all fields are extensions.
+    /// InstallSnapshot results, which acknowledge a chunk. Figure 13 has only the term, so all fields are extensions.
     ///
-    /// - `last`, `crc`: identify the snapshot.
+    /// - `last`, `crc`: the snapshot's last entry and CRC-32, which identify it.
     /// - `through`: how many bytes of the snapshot the follower has stored so far.
     SnapshotTaken { last: EntryId, crc: u32, through: u64 },
     /// Extension: a keep-alive from a follower that is still receiving a long message from its leader.
     Receiving,
     /// The reply to an AppendEntries or InstallSnapshot whose `term` < `currentTerm` (step 1 in Figure 2 and
-    /// Figure 13). It echoes no round or index: the receiver may by now be the leader of the new term, and would
-    /// mistake them for values from that term.
+    /// Figure 13). It echoes no round or index. The stale leader may have been elected again in the new term, and would
+    /// then mistake the old values for current ones.
     TermIsOver,
-    /// Extension: the sender trusts the receiver only with `disk`, and ignores its messages from any other disk. If
-    /// `disk` is the receiver's current disk, the receiver's log conflicts with entries that the sender has committed,
-    /// and the sender accepts no entries from it.
+    /// Extension: tells the receiver that it is being ignored. `disk` is the disk id that the sender expects of it.
+    ///
+    /// - If the receiver has a different disk id, it has lost its data, and the sender ignores its messages.
+    /// - If the receiver has this disk id, its log conflicts with entries that the sender has committed. The sender
+    ///   accepts no entries from it.
     Refused { disk: DiskId },
 }
 
@@ -148,8 +153,9 @@ pub struct SendChunk {
 
 /// An instruction to store a snapshot chunk received from the leader (Figure 13, steps 2 and 3).
 ///
-/// Append it to the stored part of the same snapshot; `offset` 0 starts a new one. Then step with `Input::ChunkStored`,
-/// or after the last chunk with `Input::SnapshotStored` or `Input::SnapshotBroken`. This may happen asynchronously.
+/// The caller appends `data` to the part of the snapshot that is already stored, or starts a new snapshot if `offset`
+/// is 0. It then passes `Input::ChunkStored` to the algorithm, or after the last chunk `Input::SnapshotStored` or
+/// `Input::SnapshotBroken`. It may do all this asynchronously.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreChunk {
     pub meta: SnapshotMeta,
@@ -163,10 +169,10 @@ pub struct StoreChunk {
 pub enum Conflict {
     /// The follower's entry at that index has a different term. The value is the follower's first entry of that term.
     Term(EntryId),
-    /// The follower's log ends before `prev`. The value is the first missing index.
+    /// The follower has no entry at `prev`. The value is the index of the next entry that it asks for:
     ///
-    /// As an extension, an index after `prev` means that the follower has compacted all entries before that index, and
-    /// that the leader should continue from there.
+    /// - At or before `prev`: the follower's log is too short, and this is its first missing index.
+    /// - After `prev` (extension): the follower has compacted `prev`, and this is the first index after its snapshot.
     Lacks(Index),
 }
 

@@ -1,7 +1,7 @@
 //! The basic types of the algorithm: node ids, terms, log entries, roles, messages and persistent state.
 //!
-//! Section and figure numbers refer to the Raft paper (Ongaro & Ousterhout, 2014). The types are mostly plain data;
-//! [`Identity`] also defines how entries change it. [`field`] formats and parses ids and checksums.
+//! Section and figure numbers refer to the Raft paper (Ongaro & Ousterhout, 2014). Most types are plain data. [`field`]
+//! formats and parses ids and checksums, and [`sum`] computes the running checksum of a log.
 
 mod command;
 pub mod field;

@@ -1,23 +1,28 @@
-//! A node's persistent state (Figure 2), and the records in which it is stored.
+//! A node's persistent state (Figure 2), and the records in which the write-ahead log (WAL) stores it.
+//!
+//! A `sum` is the running checksum of the Raft log's entries, with which two nodes can compare their logs.
 
 use super::command::Entry;
 use super::identity::Identity;
 use super::ids::{EntryId, Index, NodeId, Term};
 
-/// One change to the persistent state. A node stores a sequence of records, and replays them with
-/// [`Persistent::apply`].
+/// One change to the persistent state. After a restart, a node replays its records with [`Persistent::apply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// `currentTerm` and `votedFor`. They share a record, because a crash between two could allow a second vote (§5.2).
+    /// `currentTerm` and `votedFor`. They share one record, because a crash between two separate records could allow a
+    /// second vote in a term (§5.2).
     Vote { term: Term, voted_for: Option<NodeId> },
     /// Appends an entry to the log.
     Entry(Entry),
     /// Removes the entries from index `from` onward, because they conflict with the leader's (§5.3).
     Truncate { from: Index },
-    /// The cluster id and the trusted disks, according to the committed log.
+    /// Replaces [`Persistent::identity`].
     Identity(Identity),
-    /// Restarts the log after entry `id`, the last entry in a snapshot. It is always the first record of a batch, and
-    /// the rest of that batch repeats the remaining state.
+    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, where a snapshot ends, and
+    /// `sum` is the running checksum up to that entry.
+    ///
+    /// The older files will be deleted. The term, the vote, the identity and the entries after `id` are therefore
+    /// written again, directly after this record and in the same write.
     Base { id: EntryId, sum: u32 },
 }
 
@@ -26,11 +31,11 @@ pub enum Record {
 pub struct SnapshotMeta {
     /// The last entry in the snapshot: `lastIncludedIndex` and `lastIncludedTerm` in Figure 13.
     pub last: EntryId,
-    /// The running checksum of the log up to and including `last`.
+    /// The running checksum of the log entries up to and including `last`. It shows whether two logs match.
     pub sum: u32,
-    /// The length of the snapshot's text.
+    /// The length of the snapshot's text, in bytes.
     pub bytes: u64,
-    /// The CRC-32 of the snapshot's text.
+    /// The CRC-32 of the snapshot's text. It shows whether a copy of the snapshot is intact.
     pub crc: u32,
 }
 
@@ -45,10 +50,13 @@ pub struct Persistent {
     pub base_sum: u32,
     /// The entries after `base`.
     pub entries: Vec<Entry>,
+    /// The cluster id, and the id of each node's data directory ("disk"), as recorded by the committed entries. A node
+    /// that returns with a different id has lost its data, and is not trusted.
     pub identity: Identity,
 }
 
 impl Persistent {
+    /// Returns the id of the last entry, or `base` if there are no entries after it.
     pub fn last(&self) -> EntryId {
         self.entries.last().map_or(self.base, |entry| entry.id)
     }
@@ -63,7 +71,7 @@ impl Persistent {
         id == self.base || self.entry(id.index).is_some_and(|entry| entry.id == id)
     }
 
-    /// Discards the entries up to and including `id`, which a snapshot now covers.
+    /// Discards the entries up to and including `id`, which a snapshot now covers. `sum` is the checksum up to `id`.
     pub fn compact(&mut self, id: EntryId, sum: u32) {
         assert!(self.has(id), "a snapshot through {id} of a log {}..{}", self.base, self.last());
         self.entries.drain(..(id.index - self.base.index) as usize);
@@ -106,8 +114,10 @@ impl Persistent {
                 }
                 self.identity = identity;
             }
-            // Keep the entries up to `id`: the node may have crashed before it finished writing the snapshot.
+            // The log already contains `id`. Drop the later entries, because the next records repeat them. Keep the
+            // entries up to `id`, because the node may have crashed before it finished writing the snapshot.
             Record::Base { id, .. } if self.has(id) => self.entries.truncate((id.index - self.base.index) as usize),
+            // The log does not contain `id`, so the snapshot replaces the whole log.
             Record::Base { id, sum } => {
                 if id.index <= self.base.index {
                     return Err(format!("a log that begins after {id}, after one that began after {}", self.base));

@@ -1,4 +1,4 @@
-//! The running checksum of a log.
+//! The running checksum (`sum`) of a log, with which nodes and tools compare logs.
 
 use super::command::{Command, Entry};
 use super::ids::EntryId;
@@ -10,15 +10,15 @@ pub enum Content<'a> {
     Noop,
     /// The string of a [`Command::Append`].
     Text(&'a str),
-    /// Any other command, as formatted by [`Command::words`].
+    /// Any other command, as the display text that [`Command::words`] returns.
     Words(&'a str),
 }
 
-/// Extends a running checksum by one entry.
+/// Extends the running checksum `sum` by one entry, and returns the new checksum.
 ///
 /// The checksum is the CRC-32 of the index, term and content of all entries so far, so logs with the same checksum at
-/// an index match up to that index. It excludes the disks that a no-op registers: the log output does not show them,
-/// and the checksum must be computable from that output.
+/// an index match up to that index. It must also be computable from a node's printed output. That output omits the disk
+/// ids that a no-op may carry ([`Command::Names`]), so the checksum omits them too.
 pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
     let (kind, text) = match content {
         Content::Noop => (0, ""),

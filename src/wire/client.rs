@@ -1,11 +1,16 @@
-//! The client protocol: requests and their responses. Clients may pipeline requests, and the responses arrive in
-//! request order.
+//! The client protocol: a [`Request`] and its response, each line of which is an [`Answer`]. Clients may pipeline
+//! requests, and the responses arrive in request order.
+//!
+//! A node stores a list of strings under each key. `append` and `log` use one special list, the lab's log. A write may
+//! carry a *session* id and a sequence number, so that it is applied only once, even if the client retries it.
+//!
+//! Below, requests are on the left and responses on the right, and `·` separates alternatives.
 //!
 //! ```text
 //! append "x"                          ok 3@1 · redirect … · error … · unknown 3@1 …
-//! append 17-9f3a01c2d4e5f607 5 "x"    the same; applied once however often it is sent
-//! put "a" "cat" "dog"                 ok 4@1 · …, with a session as above
-//! append-to "a" "mouse"               ok 5@1 · …, with a session as above
+//! append 17-9f3a01c2d4e5f607 5 "x"    the same responses; this is request 5 of a session
+//! put "a" "cat" "dog"                 ok 4@1 · …; may also have a session
+//! append-to "a" "mouse"               ok 5@1 · …; may also have a session
 //! get "a" · get "a" from=3 local      lines like value "cat", then end-of-values next=4 total=3 changed=5@1 …
 //!                                     · no-key "a" …
 //! keys · keys from "b" local          lines like key "a" values=3, then end-of-keys …
@@ -15,9 +20,9 @@
 //! status                              status node=node_1 role=leader term=3 …
 //! disk                                disk syncing=2.3
 //! timers                              timers election-timeout-ms=6000-10000
-//! watch · watch past · watch marks    ok watching node_1, then the lines of its log for ever
-//! fault cut 2 3 · fault pause 5s · …  ok fault · error faults-off …; see [`fault`](super::fault) for the words
-//! faults                              those in force, lines like fault cut 2 3, then end-of-faults
+//! watch · watch past · watch marks    ok watching node_1, then an endless stream of the node's log output
+//! fault cut 2 3 · fault pause 5s · …  ok fault · error faults-off …; the module `fault` describes the syntax
+//! faults                              one line like fault cut 2 3 per active fault, then end-of-faults
 //! ```
 //!
 //! The last line of a multi-line response starts with `end`. After malformed input, the node sends one `error …` line
@@ -61,7 +66,8 @@ pub enum Request {
     Get { key: Arc<str>, from: u64, local: bool },
     /// Reads a page of keys in byte order, starting at `from`.
     Keys { from: Option<Arc<str>>, local: bool },
-    /// Trusts a node again, with the new disk that it has restarted with.
+    /// Accepts a node again that has lost its data and restarted with a new data directory. Until then, its peers
+    /// ignore it.
     Readmit { node: NodeId },
     /// Requests an id for a new session.
     Session,
@@ -71,8 +77,8 @@ pub enum Request {
     Status,
     /// Requests the duration of the disk sync in progress.
     Disk,
-    /// Streams the node's log output. With `past`, it starts with the recent lines. With `marks`, each line has its
-    /// [`Mark`](crate::event::mark::Mark).
+    /// Streams the node's log output. With `past`, it starts with the recent lines. With `marks`, each line ends with
+    /// its checksum tag, a [`Mark`](crate::event::mark::Mark).
     Watch { past: bool, marks: bool },
     /// Injects a fault, if the node was started with `--faults on`.
     Fault(Fault),
@@ -120,6 +126,8 @@ impl Request {
     }
 }
 
+// Generates the encoder and the parser. Each row has the keywords, the variant, and its fields. Each field is preceded
+// by its label on the wire, or by its `Form`: a pair of an encoder (`push`) and a parser (`take`).
 lines! { Request:
     "append" Append { session, text } = [SESSION session TEXT text];
     "put" Write { session, write } if (write.kind == WriteKind::Put) = [SESSION session PUT write];
@@ -178,7 +186,7 @@ pub enum ErrorCode {
     SessionForgotten,
     /// The write would exceed the size limit of one list or of the whole store, and had no effect.
     Full,
-    /// There is nothing to readmit: the node is already trusted, or has not reconnected yet.
+    /// `readmit` is not needed: the peers do not refuse that node, or it has not reconnected yet.
     NotRefused,
     /// The node cannot be readmitted at present.
     CannotReadmit,
@@ -188,9 +196,10 @@ pub enum ErrorCode {
     BadRequest,
     /// The node has reached its connection limit, and refuses this connection.
     TooManyConnections,
-    /// A `hello` has a different cluster size, or a `hello` or fault refers to a node that is not a peer.
+    /// A peer's handshake (`hello`) has a different cluster size, or a `hello` or fault refers to a node that is not a
+    /// peer.
     NotThisCluster,
-    /// A `hello` came from a node whose disk belongs to another cluster, or from a second process with the same node
+    /// A `hello` came from a node whose data belongs to another cluster, or from a second process with the same node
     /// id.
     OtherIdentity,
     /// The fault was ignored, because the node was started without `--faults on`.
@@ -238,13 +247,13 @@ const EXPECTED: Form<u64> = Form {
     take: |tokens| tokens.literal("expected").and_then(|()| tokens.value("the expected number")),
 };
 
-/// Tells a client how up to date the result of a read is.
+/// The freshness of a read: how up to date the responding node was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// The last index that the responding node has applied.
     pub applied: Index,
-    /// The time since the node last heard from a leader or, as leader, from a majority. `None` if it has not since
-    /// startup.
+    /// The time since the node last heard from a leader or, if it is the leader, from a majority. `None` if that has
+    /// not happened since startup.
     pub heard: Option<Duration>,
 }
 
@@ -290,9 +299,9 @@ pub enum Answer {
     Status(Box<NodeStatus>),
     /// The duration of the sync in progress, to a tenth of a second, or zero if there is none.
     Disk { syncing: Duration },
-    /// The node's log output follows. The first `past` lines predate the request.
+    /// The response to `watch`, followed by the node's log output. The first `past` lines of it predate the request.
     Watching { node: NodeId, past: u64 },
-    /// The fault is now active. A pause or crash starts after this response.
+    /// The fault was injected. A pause or crash starts after this response.
     Faulted,
     /// One active fault in the response to `faults`.
     InForce(Fault),
@@ -307,6 +316,7 @@ const HELP: &str =
     "one request per line: append \"text\" | put \"key\" \"value\" … | get \"key\" | keys | log | status | watch";
 
 const NOT_READY_PREFIX: &str = "not ready: ";
+/// The end of the error text for a request line that timed out.
 pub(crate) const UNFINISHED_LINE: &str = "waiting for the end of the line";
 
 impl Answer {
@@ -426,7 +436,7 @@ const ADDRESS: Form<String> = Form {
 };
 
 const STRING: Form<Arc<str>> = Form { push: push_string, take: |tokens| Ok(Arc::from(&*tokens.string("the string")?)) };
-/// Optional free text at the end of a line.
+/// Optional free text at the end of a line. It is not quoted: `plain` escapes it, and `unplain` unescapes it.
 const FREE_TEXT: Form<String> = Form {
     push: |text, out| {
         if !text.is_empty() {

@@ -1,3 +1,5 @@
+//! Tests of the client protocol's encoders and parsers. An `Answer` is one line of a response.
+
 use super::*;
 use crate::text::random::Random;
 use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
@@ -72,7 +74,7 @@ const ANSWERS: &[&str] = &[
     "ok watching node_1 past=5",
 ];
 
-/// The other tests use only the examples, so a table row without one would be untested.
+/// `ROWS` has the keywords of each kind of line. The other tests use only the examples, so each kind needs one.
 #[test]
 fn every_row_of_the_tables_has_an_example() {
     for (rows, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {

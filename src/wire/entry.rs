@@ -4,11 +4,14 @@
 //! 3@1 no-op
 //! 1@1 no-op cluster=9f3a01c2d4e5f607 node_1=9f3a01c2d4e5f607 node_2=00c0ffee00c0ffee
 //! 2@1 append "SET 5"
-//! 2@1 append 17-9f3a01c2d4e5f607 5 "SET 5"     (request 5 of a session)
-//! 4@1 put "a" "cat" "dog"                      (with a session as above)
-//! 5@1 append-to "a" "mouse"                    (with a session as above)
+//! 2@1 append 17-9f3a01c2d4e5f607 5 "SET 5"     (session id and sequence number, to detect retries)
+//! 4@1 put "a" "cat" "dog"                      (may also have a session)
+//! 5@1 append-to "a" "mouse"                    (may also have a session)
 //! 6@2 readmit node_3 disk=9f3a01c2d4e5f607
 //! ```
+//!
+//! The second line (`Command::Names`) registers the cluster id and the id of each node's data directory, or *disk*. The
+//! last line accepts a node again with a new disk, after it has lost its data.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -20,6 +23,8 @@ use crate::types::{
     Command, DiskId, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, Names, Session, WriteKind,
 };
 
+// Generates the encoder and the parser. Each row has the keyword, the variant, and its fields in order. Each field is
+// preceded by its label on the wire or by its `Form`.
 lines! { Command:
     "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];
@@ -29,6 +34,7 @@ lines! { Command:
     "readmit" Readmit { node, disk } = ["" node "disk=" disk];
 }
 
+// A `Form` is the encoder (`push`) and the parser (`take`) of one field.
 const DISK_REGISTRATION: Form<Arc<Names>> = Form { push: push_registration, take: read_registration };
 pub const SESSION: Form<Option<Session>> = Form { push: push_session, take: read_session };
 pub const TEXT: Form<Arc<str>> = Form { push: push_string, take: read_text };
@@ -62,8 +68,8 @@ pub fn read_command(tokens: &mut Tokens) -> Result<Command, TextError> {
     let mut command = Command::take_fields(kind, tokens)?;
     match &mut command {
         Command::Names(names) if **names == Names::default() => command = Command::Noop,
-        // The entry uses the quoting of the first released version. It must be re-encoded identically, because the
-        // running checksum of the log covers its text.
+        // The entry uses the quoting of the first release, which escaped fewer characters. Record that in `plain`: the
+        // log's checksum covers the encoded strings, so they must be re-encoded identically.
         Command::Write { write, .. } if is_plainly_quoted(&text[..text.len() - tokens.clone().rest().len()]) => {
             Arc::make_mut(write).plain = true;
         }
@@ -249,7 +255,7 @@ mod tests {
         }
     }
 
-    /// The running checksum on every node covers this exact text.
+    /// The log's checksum covers the encoded strings, so re-encoding must not change them.
     #[test]
     fn writes_from_the_first_release_keep_their_quoting() {
         let line = "2@1 put 1-267fc8dfcd9bdd4c 1 \"k\u{ad}y\" \"back\\\\u{ad}slash\" \"\u{feff}mark\\n\u{200b}\"";

@@ -12,12 +12,12 @@ use crate::text::{find, unpoisoned};
 
 /// The buffer size of an idle connection. Ten thousand idle connections need 40 MiB.
 const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
-/// The buffer size for a long line, enough for a string of the maximum length.
+/// The buffer size for a long line. It fits a line with a client's longest string (64 KiB), unless much is escaped.
 const LONG_BUFFER_BYTES: usize = 128 * 1024;
-/// The maximum number of long buffers kept for reuse. Allocating one for each long line would take a third of a
-/// reader's time.
+/// The maximum number of long buffers kept for reuse. Without reuse, allocation would take a third of the time spent
+/// reading long lines.
 const MAX_SPARE_BUFFERS: usize = 16;
-/// The buffer size of a busy connection. A buffer that has grown beyond this for a long line shrinks afterward.
+/// The buffer size of a busy connection. A buffer that has grown larger for a long line shrinks back to this size.
 const BUSY_BUFFER_BYTES: usize = 256 * 1024;
 
 /// The result of a read.
@@ -34,8 +34,8 @@ pub enum Line<'a> {
 pub enum LineError {
     /// An I/O error or a timeout. The buffered bytes are kept, so the read can be retried.
     Io(io::Error),
-    /// The stream ended in the middle of a line. A truncated line could change its meaning, so it is not returned as a
-    /// [`Line`]. It is available from [`LineReader::buffered`].
+    /// The stream ended in the middle of a line. The partial line is not returned as a [`Line`], because truncation
+    /// could have changed its meaning. [`LineReader::buffered`] still has its bytes.
     Cut,
     /// The line exceeds this limit, in bytes.
     TooLong(usize),
@@ -109,7 +109,7 @@ pub struct LineReader<R> {
     stream: R,
     /// The maximum length of a line, including its line ending.
     max_len: usize,
-    /// The budget that pays for buffer space beyond [`INITIAL_BUFFER_BYTES`].
+    /// The budget from which buffer space beyond [`INITIAL_BUFFER_BYTES`] is reserved. `None` for a trusted stream.
     budget: Option<Arc<Budget>>,
     /// The number of bytes currently reserved from the budget.
     reserved: usize,
@@ -134,7 +134,7 @@ impl<R: Read> LineReader<R> {
         LineReader { stream, max_len, budget, reserved: 0, buffer: Vec::new(), start: 0, searched: 0, end: 0 }
     }
 
-    /// Lifts the limits for a peer: lines may be up to [`MAX_LINE_BYTES`], and no longer count against the budget.
+    /// Lifts the limits for another node: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
     pub fn trust(&mut self) {
         self.release_buffer(Vec::new());
         (self.max_len, self.budget) = (MAX_LINE_BYTES, None);
@@ -274,7 +274,7 @@ impl<R> Drop for LineReader<R> {
 
 /// Checks that a line is UTF-8 without control characters.
 fn validate(line: &[u8]) -> Result<&str, LineError> {
-    // The fold has no early exit, so the compiler can vectorize it.
+    // Check with `fold` first: it has no early exit, so the compiler can vectorize it. `position` runs only on a match.
     if line.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f))
         && let Some(at) = line.iter().position(u8::is_ascii_control)
     {

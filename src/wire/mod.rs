@@ -5,10 +5,11 @@
 //! - [`entry`]: the text format of a log entry, which is also used on disk
 //! - [`peer`]: the `hello` handshake and the Raft messages
 //! - [`fault`]: the faults that a client can inject
-//! - [`slots`]: limits a server's connections, and evicts idle ones;
-//!   [`linger`](mod@linger): closes a connection gracefully
-//! - [`client`]: client requests and responses; `status`: the response with a node's state; `timers`: the request for
-//!   its election timeout
+//! - [`slots`]: limits a server's connections, and evicts idle ones
+//! - [`linger`](mod@linger): closes a connection gracefully
+//! - [`client`]: client requests and responses
+//! - `status`: the response that describes a node's state
+//! - `timers`: the request for a node's election timeout
 //!
 //! Parsing is strict: fields have a fixed order, unknown and duplicate fields are errors, and every number has a limit.
 //! Only a response to a client may have extra or missing fields, because client and node may be different versions.

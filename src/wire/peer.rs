@@ -1,5 +1,5 @@
-//! Encodes and decodes the messages between nodes, one per line. The connecting node sends a `hello`, and the other
-//! node replies with its own `hello` or an `error …` line. After that, only the connecting node sends messages.
+//! Encodes and decodes the messages between nodes, one per line. The connecting node sends a handshake line, `hello`,
+//! and the other node replies with its own `hello` or an `error …` line. After that, only the connecting node sends.
 //!
 //! ```text
 //! hello node_2 of 3 disk=9f3a01c2d4e5f607
@@ -19,6 +19,9 @@
 //! refused term=4 disk=9f3a01c2d4e5f607
 //! ```
 //!
+//! `disk=` is the id of a node's data directory, and `since=` is the entry that readmitted the node after it lost its
+//! data. `sum=` is a running checksum of the log. [`Body`] and [`Hello`] describe all fields.
+//!
 //! The decoder rejects messages that no correct node can send, such as an entry with a later term than the sender's, a
 //! gap between indexes, or decreasing terms.
 
@@ -33,7 +36,8 @@ use crate::types::message::MAX_APPEND_ENTRIES;
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{Disk, DiskId, Entry, EntryId, Hello, MAX_CLUSTER_SIZE, NodeId, SnapshotMeta, Term};
 
-// The fields that follow `term=` in each message.
+// Generates the encoder and the parser for everything but `term=`. Each row has the keyword, the variant, and its
+// fields. Each field is preceded by its label on the wire, or by a `Form`: a custom encoder and parser.
 lines! { Body:
     "append-entries" AppendEntries { prev, commit, heartbeat, round, entries, sum } =
         [PREV prev "commit=" commit "heartbeat=" heartbeat "round=" round "entries=" entries "sum=" sum];
@@ -187,7 +191,7 @@ macro_rules! optional_trailing_fields {
     )+};
 }
 
-// The disk of a readmitted voter, and the log checksum, which older versions omit.
+// For `disk=` in a vote request to a readmitted node, and for `sum=` in an AppendEntries, which older versions omit.
 optional_trailing_fields!(DiskId, u32);
 
 /// The field `prev=5@2`, or `prev=5@0` if the leader has no entry at index 5.
@@ -198,6 +202,7 @@ const PREV: Form<EntryId> = Form {
     },
     take: |tokens| tokens.field("prev=").map(|Prev(prev)| prev),
 };
+/// An entry id that may have term 0 with a nonzero index. The parser of `EntryId` would reject that.
 struct Prev(EntryId);
 
 /// A name followed by a quoted string: `data "…"`.
@@ -213,6 +218,7 @@ impl Field for Arc<str> {
     }
 }
 
+// Each row has a type, a description of its format for error messages, an encoder, and a parser.
 values! {
     Prev: "INDEX@TERM", |out, prev| push_id(out, prev.0), |word| any_id(word).filter(|id| id.index > 0 || id.term == 0).map(Prev);
     Conflict: "INDEX@TERM, the index at least 1", |out, conflict| push_id(out, conflict_id(*conflict)), |word| {
@@ -221,7 +227,7 @@ values! {
     };
 }
 
-/// Returns the entry id that encodes a conflict on the wire. Term 0 stands for [`Conflict::Lacks`].
+/// Returns the entry id that encodes a conflict on the wire. Term 0 means that the follower lacks the entry.
 fn conflict_id(conflict: Conflict) -> EntryId {
     match conflict {
         Conflict::Term(first) => first,

@@ -43,7 +43,7 @@ struct Connection {
 /// The state of a connection. It changes twice per request, so each connection has its own lock for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
-    /// Idle, with a sequence number (lowest is oldest) and the time at which it became idle.
+    /// Waiting for the client. Holds a sequence number (lowest is idle longest) and the time at which it became idle.
     Idle(u64, Instant),
     Busy,
     /// Evicted in favor of another connection.
@@ -73,7 +73,8 @@ impl Slots {
     }
 
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
-    /// suits many short-lived connections. Returns `None` once no connection has acquired a slot for `timeout`.
+    /// suits many short-lived connections. Returns `None` on timeout. The timeout counts from the last time that any
+    /// connection acquired a slot.
     pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut taken = self.lock();
         loop {

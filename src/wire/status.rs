@@ -1,5 +1,6 @@
-//! The response to `status`, which describes a node's state. Do not add fields, because a released client rejects
-//! unknown ones. Add a separate request instead, like `faults`.
+//! The response to `status`, which describes a node's state.
+//!
+//! Do not add fields, because a released client rejects unknown ones. Add a separate request instead, like `faults`.
 
 use std::str::Split;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Generates `NodeStatus` and its wire format from a list of fields. Each has a name on the wire, a name in the struct,
-/// and a type, which determines the format of the value. The fields after `later:` are optional.
+/// and a type, which determines the format of the value. The fields after `later:` were added after the first release,
+/// and are therefore optional.
 macro_rules! status {
     (
         $($(#[$doc:meta])* $name:literal $field:ident: $type:ty,)+
@@ -22,7 +24,7 @@ macro_rules! status {
             $($(#[$later_doc])* pub $later: Option<$later_type>,)+
         }
 
-        /// The wire format of the fields.
+        /// The encoder (`push`) and the parser (`take`) of the fields.
         pub(super) const STATUS: Form<Box<NodeStatus>> = Form {
             push: |status, out| {
                 $(status.$field.push_field($name, out);)+
@@ -53,14 +55,14 @@ status! {
     /// The size on disk of the log that no snapshot covers yet.
     "log-bytes=" log_bytes: u64,
     "snapshot-bytes=" snapshot_bytes: u64,
-    /// The number of keys. The lab's log counts as one unless it is empty.
+    /// The number of keys in the key/value store. The lab's list of strings is one of them, unless it is empty.
     "keys=" keys: u64,
     /// Each peer, and whether this node is connected to it.
     "peers=" peers: Vec<(NodeId, bool)>,
     /// The `next_index` and `match_index` of each peer. Empty unless the node is the leader.
     "progress=" progress: Vec<(NodeId, Index, Index)>,
-    /// The time since the node last heard from a leader or, as leader, from a majority. `None` if it has not since
-    /// startup.
+    /// The time since the node last heard from a leader or, if it is the leader, from a majority. `None` if that has
+    /// not happened since startup.
     "heard=" heard: Option<Duration>,
     /// The number of nodes in the cluster.
     "size=" size: u64,
@@ -72,16 +74,16 @@ status! {
     "sent=" sent: u64,
     // The first released version does not send the following fields.
     later:
-    /// The untrusted nodes, each with a reason: the name of a [`Distrust`], `missing-entry` for the node itself, or a
-    /// reason added by a newer version.
+    /// The nodes that this node does not trust, for example because they have lost their data. Each has a reason: the
+    /// name of a [`Distrust`] variant, `missing-entry` (only for this node), or a reason from a newer version.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
-    /// The number of entries written to the log since startup. The entries of one loop iteration share one sync.
+    /// The number of entries written to the log since startup. Several entries may share one sync.
     "entries=" entries: u64,
-    /// The rate of `entries`, measured over at least the last second.
+    /// The number of entries written per second, measured over at least the last second.
     "entries-per-second=" entries_per_second: u64,
     /// The number of bytes sent to peers since startup.
     "sent-bytes=" sent_bytes: u64,
-    /// The largest number of messages and requests queued for one loop iteration, over at least the last second.
+    /// The peak number of messages and requests in the Raft loop's input queue, over at least the last second.
     "queue=" queue: u64,
 }
 
@@ -111,6 +113,7 @@ impl NodeStatus {
     }
 }
 
+// Each row has a type, a description of its format for error messages, an encoder, and a parser.
 values! {
     Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
         |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),
@@ -139,8 +142,8 @@ fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> Strin
     out.push_str(&if items.is_empty() { "none".to_owned() } else { items.join(",") });
 }
 
-/// Parses a list written by [`push_list`]. `item` parses the colon-separated parts after each node id. It may ignore
-/// trailing parts, which a newer version may add.
+/// Parses a list written by [`push_list`]. `parse_rest` parses the colon-separated parts after each node id. It may
+/// ignore trailing parts, which a newer version may add.
 fn parse_list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
     let item = |part: &str| {
         let mut words = part.split(':');

@@ -1,5 +1,7 @@
-//! The `timers` request and its response, `timers election-timeout-ms=6000-10000`. It is not a `Request` variant,
-//! because adding one would break users of the library.
+//! The `timers` request, which asks a node for the range of its election timeout. The response looks like
+//! `timers election-timeout-ms=6000-10000`.
+//!
+//! It is not a variant of the public enum `Request`, because a new variant would break code that matches on the enum.
 
 use std::time::Duration;
 
