@@ -32,22 +32,23 @@ mod tests {
 
     /// Steps the first node with `input`, and delivers all resulting messages. Returns their number.
     fn run_until_idle(nodes: &mut [Raft], now: Duration, input: Input) -> usize {
-        let (mut inputs, mut messages) = (vec![(0, input)], 0);
+        let (mut inputs, mut message_count) = (vec![(0, input)], 0);
         while !inputs.is_empty() {
             let (node, input) = inputs.remove(0);
-            let (mut sent, unsynced) = nodes[node].step(now, vec![input]).begin();
+            let (mut outbox, unsynced) = nodes[node].step(now, vec![input]).begin();
             for effect in unsynced.synced() {
                 match effect {
-                    Effect::Send(to, message) => sent.push((to, message)),
+                    Effect::Send(to, message) => outbox.push((to, message)),
                     Effect::Step(input) => inputs.push((node, input)),
                     _ => {}
                 }
             }
-            messages += sent.len();
+            message_count += outbox.len();
             let from = nodes[node].hello();
-            inputs.extend(sent.into_iter().map(|(to, message)| (to.0 as usize - 1, Input::Message { from, message })));
+            inputs
+                .extend(outbox.into_iter().map(|(to, message)| (to.0 as usize - 1, Input::Message { from, message })));
         }
-        messages
+        message_count
     }
 
     #[test]

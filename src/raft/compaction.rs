@@ -28,9 +28,9 @@ impl Raft {
     pub fn snapshot_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
-        let due =
+        let is_due =
             files.is_snapshot_due(snapshot_bytes, self.last_applied - base, last - base, self.is_sending_snapshot());
-        self.compactable_index().filter(|_| due)
+        self.compactable_index().filter(|_| is_due)
     }
 
     /// Returns the last applied index, unless the current snapshot already covers it.
@@ -63,7 +63,7 @@ impl Raft {
         if let State::Leader(leader) = &mut self.state {
             leader.progress.values_mut().for_each(|progress| progress.on_compaction(meta.last.index));
         }
-        let SnapshotMeta { last, sum, bytes, .. } = meta;
-        self.report(Fact::Compacted { last, sum, bytes, entries: last.index - old_base });
+        let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
+        self.report(Fact::Compacted { last, sum: checksum, bytes, entries: last.index - old_base });
     }
 }

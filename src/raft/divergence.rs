@@ -76,9 +76,9 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
         if !has_entry {
             let (prev, round) = (EntryId::new(snapshot_index, 0), leader.round);
-            let no_entry =
+            let request =
                 Body::AppendEntries { prev, commit, heartbeat: false, round, entries: Vec::new(), sum: Some(0) };
-            self.send(follower, no_entry);
+            self.send(follower, request);
         } else if progress.match_index < snapshot_index
             && (progress.is_in_snapshot_mode() || progress.rejection_is_current(prev))
         {
@@ -90,15 +90,16 @@ impl Raft {
     /// id of a local entry but different contents. `prev` must be in this node's log.
     fn find_divergence(&self, request: &AppendEntries) -> Option<EntryId> {
         let prev = request.prev;
-        if self.log.id(prev.index) == Some(prev) && request.checksum.is_some_and(|sum| sum != self.log.sum(prev.index))
+        if self.log.id(prev.index) == Some(prev)
+            && request.checksum.is_some_and(|checksum| checksum != self.log.sum(prev.index))
         {
             return Some(prev);
         }
         let compares_contents = self.config.rules.compares_contents();
         // `chain_entry(0, entry)` is the checksum of a single entry.
         let differs = |entry: &&Entry| match self.log.entry(entry.id.index) {
-            Some(mine) if mine.id == entry.id => compares_contents && chain_entry(0, mine) != chain_entry(0, entry),
-            Some(mine) => mine.id.index <= self.known_committed(),
+            Some(local) if local.id == entry.id => compares_contents && chain_entry(0, local) != chain_entry(0, entry),
+            Some(local) => local.id.index <= self.known_committed(),
             None => false,
         };
         request.entries.iter().find(differs).map(|entry| entry.id)
@@ -108,24 +109,24 @@ impl Raft {
     /// node's snapshot.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
-            let theirs = EntryId::new(index, 0);
-            self.refuse_leader_log(leader, theirs, &self.describe_divergence(theirs));
+            let leader_entry = EntryId::new(index, 0);
+            self.refuse_leader_log(leader, leader_entry, &self.describe_divergence(leader_entry));
         }
     }
 
     /// Describes how the logs differ at `leader_entry`. Term 0 means that the leader has no entry at that index.
-    pub(super) fn describe_divergence(&self, theirs: EntryId) -> String {
-        match self.log.id(theirs.index).unwrap_or(self.log.base()) {
-            mine if theirs.term == 0 => format!("{mine} is committed here, but the leader's log ends earlier"),
-            mine if mine == theirs => format!("both have {mine}, but with different strings at or before it"),
-            mine => format!("{mine} is committed here, but the leader has {theirs}"),
+    pub(super) fn describe_divergence(&self, leader_entry: EntryId) -> String {
+        match self.log.id(leader_entry.index).unwrap_or(self.log.base()) {
+            local if leader_entry.term == 0 => format!("{local} is committed here, but the leader's log ends earlier"),
+            local if local == leader_entry => format!("both have {local}, but with different strings at or before it"),
+            local => format!("{local} is committed here, but the leader has {leader_entry}"),
         }
     }
 
     /// Refuses a leader whose log diverges at or before `leader_entry`. The reply keeps the connection open, but the
     /// leader counts it neither as an acknowledgement nor for check-quorum.
-    pub(super) fn refuse_leader_log(&mut self, leader: NodeId, theirs: EntryId, description: &str) {
-        if self.diverged_at.replace(theirs.index).is_none() {
+    pub(super) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
+        if self.diverged_at.replace(leader_entry.index).is_none() {
             self.report_error(format!(
                 "leader {leader} has a conflicting log: {description}. This node keeps its data and accepts no \
                  entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"

@@ -87,7 +87,7 @@ impl Leader {
 
     /// Removes and returns the request that waits for the entry at `index`, if any.
     pub fn take_pending_write(&mut self, index: Index, bytes: usize) -> Option<Token> {
-        let (_, token) = self.pending_writes.pop_front_if(|(pending, _)| *pending == index)?;
+        let (_, token) = self.pending_writes.pop_front_if(|(pending_index, _)| *pending_index == index)?;
         self.pending_bytes -= bytes;
         Some(token)
     }

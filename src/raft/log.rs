@@ -125,11 +125,11 @@ impl Log {
         self.base_checksum = self.sum(last.index);
         let count = (last.index - self.base.index) as usize;
         // The remaining entries move to a new allocation, so that the memory of a burst is released.
-        let remaining = self.entries.split_off(count);
+        let remaining_entries = self.entries.split_off(count);
         self.checksums = self.checksums.split_off(count);
         self.base = last;
         self.disk_entries.retain(|index, _| *index > last.index);
-        std::mem::replace(&mut self.entries, remaining)
+        std::mem::replace(&mut self.entries, remaining_entries)
     }
 
     /// Installs a leader's snapshot that ends at `last`, and returns the removed entries. The entries after `last` are
@@ -258,13 +258,13 @@ mod tests {
     /// An installation rewrites the entries after the snapshot, so a batch from before it does not make them durable.
     #[test]
     fn installed_snapshot_is_durable_with_its_own_batch() {
-        for (last, kept) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {
+        for (last, kept_count) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {
             let mut log = Log::default();
             for index in 1..=3 {
                 log.append(Entry { id: EntryId::new(index, 1), command: Command::Noop });
             }
             log.start_batch(&[]);
-            assert_eq!(log.install(last, 77, kept > 0).len(), 3 - kept);
+            assert_eq!(log.install(last, 77, kept_count > 0).len(), 3 - kept_count);
             log.start_batch(&[]);
             log.persisted(1);
             assert_eq!(log.durable(), last.index);

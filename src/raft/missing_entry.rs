@@ -32,7 +32,7 @@ impl Raft {
     /// Starts waiting for the entry `id`. `checksum` covers the log up to it.
     pub(super) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
         if id.term <= self.current_term() + MAX_TERM_LAG {
-            let missing = MissingEntry { id, checksum, peers_without: BTreeSet::new(), is_logged: false };
+            let missing = MissingEntry { id, checksum, peers_lacking_it: BTreeSet::new(), is_reported: false };
             self.saved_commit = SavedCommit::Missing(missing);
         }
     }
@@ -57,8 +57,8 @@ impl Raft {
     }
 
     /// If `message` is a vote request of any term, records whether its sender lacks the missing entry too.
-    pub(super) fn record_last_entry(&mut self, from: NodeId, message: &Body) {
-        let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, message.kind())
+    pub(super) fn record_last_entry(&mut self, from: NodeId, body: &Body) {
+        let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, body.kind())
         else {
             return;
         };
@@ -69,32 +69,32 @@ impl Raft {
         // can then look more up-to-date than the missing entry. That leader committed the missing entry together with
         // one of its own term (§5.4.2). A majority has both entries, and its logs are more up-to-date than this one.
         if last < missing.id || last <= self.log.last() {
-            missing.peers_without.insert(from);
+            missing.peers_lacking_it.insert(from);
         } else {
-            missing.peers_without.remove(&from);
+            missing.peers_lacking_it.remove(&from);
         }
     }
 
     /// Ends the wait if the entry is recovered or definitely lost. Otherwise reports once that this node is waiting.
     pub(super) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
-        let (id, checksum, peers_without) = (missing.id, missing.checksum, missing.peers_without.len());
-        let is_logged = std::mem::replace(&mut missing.is_logged, true);
-        let (snapshot, committed) = (self.log.base(), self.log.id(self.commit_index()).unwrap_or_default());
+        let (id, checksum, peers_lacking_it) = (missing.id, missing.checksum, missing.peers_lacking_it.len());
+        let is_reported = std::mem::replace(&mut missing.is_reported, true);
+        let (snapshot_end, committed) = (self.log.base(), self.log.id(self.commit_index()).unwrap_or_default());
         if self.log.contains(id, checksum) {
             self.stop_waiting(id, format!("recovered committed entry {id}"));
-        } else if snapshot.index > id.index && snapshot.term >= id.term {
+        } else if snapshot_end.index > id.index && snapshot_end.term >= id.term {
             // A snapshot does not list its entries, so the message cannot say that this entry was recovered.
             self.stop_waiting(
-                snapshot,
-                format!("stopped waiting for entry {id}: the snapshot through {snapshot} covers its index"),
+                snapshot_end,
+                format!("stopped waiting for entry {id}: the snapshot through {snapshot_end} covers its index"),
             );
         } else if committed.index >= id.index || committed.term > id.term {
             // Terms never decrease along a log, so a committed entry of a later term also rules out the missing one.
             self.give_up(id, &format!("the cluster has committed {committed} without it"));
-        } else if peers_without == self.peers().len() {
+        } else if peers_lacking_it == self.peers().len() {
             self.give_up(id, "no node has it");
-        } else if !is_logged {
+        } else if !is_reported {
             self.report_missing(id);
             self.restore_term(id);
         }
@@ -102,13 +102,13 @@ impl Raft {
 
     /// Ends the wait, records that the log is committed up to `committed`, and prints `text`.
     fn stop_waiting(&mut self, committed: EntryId, text: String) {
-        self.saved_commit = SavedCommit::Through(committed.index);
+        self.saved_commit = SavedCommit::UpTo(committed.index);
         self.report(Fact::Disk { text });
     }
 
-    fn give_up(&mut self, id: EntryId, why: &str) {
+    fn give_up(&mut self, id: EntryId, reason: &str) {
         self.saved_commit = SavedCommit::Unknown;
-        self.report_error(format!("committed entry {id} is lost: {why}. This node continues without it"));
+        self.report_error(format!("committed entry {id} is lost: {reason}. This node continues without it"));
     }
 
     fn report_missing(&mut self, id: EntryId) {
@@ -125,12 +125,12 @@ impl Raft {
     /// Advances to the term of the missing entry. An outdated log file also has an outdated term, and this node must
     /// not acknowledge entries from an earlier leader.
     fn restore_term(&mut self, id: EntryId) {
-        let from = self.current_term();
-        if from < id.term {
-            let why = Reason::Other(format!("entry {id} is committed"));
+        let old_term = self.current_term();
+        if old_term < id.term {
+            let reason = Reason::Other(format!("entry {id} is committed"));
             self.set_term_and_vote(id.term, None);
-            self.become_follower(None, why.clone());
-            self.report(Fact::Term { from, why });
+            self.become_follower(None, reason.clone());
+            self.report(Fact::Term { from: old_term, why: reason });
         }
     }
 }

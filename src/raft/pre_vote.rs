@@ -16,8 +16,8 @@ use crate::types::{DiskId, EntryId, NodeId};
 
 impl Raft {
     /// Asks the peers whether they would vote for this node in the next term.
-    pub(super) fn start_pre_vote(&mut self, why: Reason) {
-        self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), why);
+    pub(super) fn start_pre_vote(&mut self, reason: Reason) {
+        self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), reason);
         self.reset_election_timer();
         self.request_votes(self.current_term() + 1, |last, voter| Body::PreVote { last, voter });
         self.start_election_if_pre_vote_won();
@@ -28,17 +28,19 @@ impl Raft {
     /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
     /// the data directory that this node rejoined with (`trust.rs`).
     pub(super) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
-        let (term, quiet) = (self.current_term() + 1, self.since(self.last_contact));
+        let (term, elapsed) = (self.current_term() + 1, self.since(self.last_contact));
         let is_recent = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
         let vote = match self.state {
             State::Leader(_) => Err(Reason::Leads { leader: self.config.id, term: self.current_term() }),
-            State::Follower { leader: Some(leader) } if is_recent => Err(Reason::HeardLeader { leader, quiet }),
+            State::Follower { leader: Some(leader) } if is_recent => {
+                Err(Reason::HeardLeader { leader, quiet: elapsed })
+            }
             _ => self.check_vote_after_data_loss(term, last_log, disk).and_then(|()| self.check_up_to_date(last_log)),
         };
         self.send(candidate, Body::PreVoteReply { granted: vote.is_ok() });
         self.report(match vote {
             Ok(()) => Fact::Granted { pre: true, to: candidate, term },
-            Err(why) => Fact::Denied { pre: true, to: candidate, why },
+            Err(reason) => Fact::Denied { pre: true, to: candidate, why: reason },
         });
     }
 
@@ -73,10 +75,10 @@ impl Raft {
     /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
     pub(super) fn check_quorum(&mut self) {
         let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
-        let quiet = self.now.saturating_sub(leader.last_majority_contact(self.now));
-        match self.config.rules.may_lead_for(quiet, self.config.election_timeout.0) {
+        let elapsed = self.now.saturating_sub(leader.last_majority_contact(self.now));
+        match self.config.rules.may_lead_for(elapsed, self.config.election_timeout.0) {
             Some(remaining) => self.arm_check_quorum(remaining),
-            None => self.become_follower(None, Reason::NoAnswers { quiet }),
+            None => self.become_follower(None, Reason::NoAnswers { quiet: elapsed }),
         }
     }
 

@@ -118,9 +118,9 @@ impl Progress {
 
     /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index`. Switches
     /// to sending the snapshot if the entries before that index are compacted (§7).
-    pub fn decrement_next_index(&mut self, next_index: Index, rejected: Index, log: &Log) {
-        match rejected > log.base().index {
-            true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, rejected)),
+    pub fn decrement_next_index(&mut self, next_index: Index, prev_index: Index, log: &Log) {
+        match prev_index > log.base().index {
+            true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, prev_index)),
             false => self.start_snapshot(),
         }
     }
@@ -189,14 +189,14 @@ impl Progress {
     /// Returns the offset of the next snapshot chunk, if one is due. The last chunk is repeated until the follower has
     /// installed the snapshot, or asks for another offset.
     pub fn next_chunk(&mut self, meta: SnapshotMeta) -> Option<u64> {
-        let Mode::Snapshot { in_flight: asked } = &mut self.mode else { return None };
-        let current = self.transfer.take_if(|transfer| transfer.meta == meta);
-        if current.is_none() {
+        let Mode::Snapshot { in_flight } = &mut self.mode else { return None };
+        let resumed = self.transfer.take_if(|transfer| transfer.meta == meta);
+        if resumed.is_none() {
             self.next_index = meta.last.index + 1;
-            *asked = false;
+            *in_flight = false;
         }
-        let transfer = self.transfer.insert(current.unwrap_or(Transfer { meta, offset: 0, stalled_heartbeats: 0 }));
-        (!std::mem::replace(asked, true)).then_some(transfer.offset)
+        let transfer = self.transfer.insert(resumed.unwrap_or(Transfer { meta, offset: 0, stalled_heartbeats: 0 }));
+        (!std::mem::replace(in_flight, true)).then_some(transfer.offset)
     }
 
     /// Records how many bytes of the snapshot the follower has stored. `last` and `crc` identify that snapshot. The
@@ -205,9 +205,9 @@ impl Progress {
     /// Returns true if the follower restarts at offset 0 after the last chunk was sent. In that case either the
     /// snapshot is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
-        let bytes = self.flow.chunk_bytes(window) as u64;
+        let chunk_bytes = self.flow.chunk_bytes(window) as u64;
         // After a reconnect, this reply can arrive while the leader is probing.
-        let (Mode::Probe { in_flight: asked } | Mode::Snapshot { in_flight: asked }, Some(transfer)) =
+        let (Mode::Probe { in_flight } | Mode::Snapshot { in_flight }, Some(transfer)) =
             (&mut self.mode, &mut self.transfer)
         else {
             return false;
@@ -215,10 +215,10 @@ impl Progress {
         if (transfer.meta.last, transfer.meta.crc) != (last, crc) || stored_bytes >= transfer.meta.bytes {
             return false;
         }
-        let was_fully_sent = stored_bytes == 0 && *asked && transfer.offset + bytes >= transfer.meta.bytes;
+        let was_fully_sent = stored_bytes == 0 && *in_flight && transfer.offset + chunk_bytes >= transfer.meta.bytes;
         let old_offset = std::mem::replace(&mut transfer.offset, stored_bytes);
         if stored_bytes > old_offset {
-            (*asked, transfer.stalled_heartbeats) = (false, 0);
+            (*in_flight, transfer.stalled_heartbeats) = (false, 0);
             self.flow.grow_batch_limit();
         }
         was_fully_sent
@@ -239,14 +239,14 @@ impl Progress {
     pub fn on_heartbeat(&mut self) {
         let is_receiving = std::mem::take(&mut self.is_receiving);
         match (&mut self.mode, &mut self.transfer) {
-            (Mode::Snapshot { in_flight: asked }, Some(transfer)) if !is_receiving && *asked => {
+            (Mode::Snapshot { in_flight }, Some(transfer)) if !is_receiving && *in_flight => {
                 transfer.stalled_heartbeats += 1;
                 if transfer.stalled_heartbeats.is_power_of_two() {
-                    *asked = false;
+                    *in_flight = false;
                     self.flow.shrink_batch_limit();
                 }
             }
-            (Mode::Probe { in_flight: asked }, _) => *asked &= is_receiving,
+            (Mode::Probe { in_flight }, _) => *in_flight &= is_receiving,
             _ => {}
         }
     }
@@ -254,18 +254,18 @@ impl Progress {
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
     /// window, for a new commit index, or because of `options`.
     pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Window) -> Option<Body> {
-        let SendOptions { heartbeat, sends_commit, starts_round: asks, round } = options;
-        let must_send = heartbeat || asks;
-        let message = |prev, commit, entries, sum| Body::AppendEntries {
+        let SendOptions { heartbeat, sends_commit, starts_round, round } = options;
+        let must_send = heartbeat || starts_round;
+        let message = |prev, commit, entries, checksum| Body::AppendEntries {
             prev,
             commit,
             heartbeat,
             round,
             entries,
-            sum: Some(sum),
+            sum: Some(checksum),
         };
         let (is_probe, can_send) = match self.mode {
-            Mode::Probe { in_flight: asked } => (true, !asked),
+            Mode::Probe { in_flight } => (true, !in_flight),
             Mode::Pipeline => (false, self.flow.has_room(window)),
             // During a snapshot transfer, send only empty heartbeats.
             Mode::Snapshot { .. } => return must_send.then(|| message(EntryId::ZERO, 0, Vec::new(), 0)),
@@ -291,7 +291,7 @@ impl Progress {
                 self.next_index = last + 1;
                 self.flow.sent(last, bytes);
             }
-            Mode::Probe { in_flight: asked } => *asked = true,
+            Mode::Probe { in_flight } => *in_flight = true,
             _ => {}
         }
         self.commit_sent = self.commit_sent.max(commit.min(last));
@@ -350,27 +350,31 @@ mod tests {
         let (mut progress, window) = (Progress::new(10, Duration::ZERO), Window::default());
         progress.start_snapshot();
         // The chunks in flight, oldest first, as (start, end, bytes not read yet).
-        let (mut chunks, mut through) = (VecDeque::<(u64, u64, u64)>::new(), 0);
-        for beat in 1.. {
-            assert!(beat < 200, "{through} bytes after {beat} heartbeats, {} pieces under way", chunks.len());
+        let (mut chunks, mut stored_bytes) = (VecDeque::<(u64, u64, u64)>::new(), 0);
+        for heartbeats in 1.. {
+            assert!(
+                heartbeats < 200,
+                "{stored_bytes} bytes after {heartbeats} heartbeats, {} chunks in flight",
+                chunks.len()
+            );
             let mut capacity = 16_000_u64;
-            while let Some((begin, end, mut left)) = chunks.pop_front() {
-                let taken = left.min(capacity);
-                (capacity, left) = (capacity - taken, left - taken);
-                if left > 0 {
-                    chunks.push_front((begin, end, left));
+            while let Some((start, end, mut unread_bytes)) = chunks.pop_front() {
+                let read_bytes = unread_bytes.min(capacity);
+                (capacity, unread_bytes) = (capacity - read_bytes, unread_bytes - read_bytes);
+                if unread_bytes > 0 {
+                    chunks.push_front((start, end, unread_bytes));
                     break;
                 }
-                through = if begin == through { end } else { through };
-                progress.on_chunk_ack(last, meta.crc, through, window);
+                stored_bytes = if start == stored_bytes { end } else { stored_bytes };
+                progress.on_chunk_ack(last, meta.crc, stored_bytes, window);
             }
-            if through == meta.bytes {
+            if stored_bytes == meta.bytes {
                 return;
             }
             progress.on_heartbeat();
-            if let Some(begin) = progress.next_chunk(meta) {
-                let end = meta.bytes.min(begin + progress.flow.chunk_bytes(window) as u64);
-                chunks.push_back((begin, end, end - begin));
+            if let Some(start) = progress.next_chunk(meta) {
+                let end = meta.bytes.min(start + progress.flow.chunk_bytes(window) as u64);
+                chunks.push_back((start, end, end - start));
             }
         }
     }

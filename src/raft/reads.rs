@@ -42,8 +42,8 @@ impl Raft {
             return;
         }
         let confirmed_round = leader.reached_by_majority(leader.round, |progress| progress.round);
-        let confirmed =
+        let confirmed_count =
             leader.pending_reads.partition_point(|(round, _)| self.config.rules.is_confirmed(*round, confirmed_round));
-        self.ready.reads.extend(leader.pending_reads.drain(..confirmed).map(|(_, token)| token));
+        self.ready.reads.extend(leader.pending_reads.drain(..confirmed_count).map(|(_, token)| token));
     }
 }

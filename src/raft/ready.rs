@@ -221,25 +221,25 @@ impl Unsynced {
 
     /// Returns the remaining effects, in order. Call it only after the batch, if any, is synced.
     pub fn synced(self) -> impl Iterator<Item = Effect> {
-        let Unsynced { batch, output: rest } = self;
-        let installs = batch.as_ref().and_then(|batch| batch.installs);
+        let Unsynced { batch, output } = self;
+        let snapshot = batch.as_ref().and_then(|batch| batch.installs);
         let persisted = batch.map(|batch| Input::Persisted { batch: batch.number });
         // Events come before responses to clients. Sending a response may print a line too, and that line must follow
         // the events of the step.
-        (installs.into_iter().map(Effect::Install))
-            .chain(Some(rest.compacted).filter(|compacted| !compacted.is_empty()).map(Effect::Free))
-            .chain(rest.messages.into_iter().map(|(to, message)| Effect::Send(to, message)))
-            .chain(rest.send_chunks.into_iter().map(Effect::SendChunk))
-            .chain(rest.store_chunk.map(Effect::StoreChunk))
-            .chain(rest.check_snapshot.map(Effect::CheckSnapshot))
-            .chain(rest.events.into_iter().map(Effect::Log))
-            .chain(rest.refusals.into_iter().map(|(token, refusal)| Effect::Refuse(token, refusal)))
-            .chain(rest.committed.into_iter().map(Effect::Apply))
-            .chain(rest.reads.into_iter().map(Effect::Serve))
-            .chain(rest.election_timer.map(Effect::Election))
-            .chain(rest.heartbeat_timer.map(Effect::Heartbeat))
+        (snapshot.into_iter().map(Effect::Install))
+            .chain(Some(output.compacted).filter(|compacted| !compacted.is_empty()).map(Effect::Free))
+            .chain(output.messages.into_iter().map(|(to, message)| Effect::Send(to, message)))
+            .chain(output.send_chunks.into_iter().map(Effect::SendChunk))
+            .chain(output.store_chunk.map(Effect::StoreChunk))
+            .chain(output.check_snapshot.map(Effect::CheckSnapshot))
+            .chain(output.events.into_iter().map(Effect::Log))
+            .chain(output.refusals.into_iter().map(|(token, refusal)| Effect::Refuse(token, refusal)))
+            .chain(output.committed.into_iter().map(Effect::Apply))
+            .chain(output.reads.into_iter().map(Effect::Serve))
+            .chain(output.election_timer.map(Effect::Election))
+            .chain(output.heartbeat_timer.map(Effect::Heartbeat))
             .chain(persisted.map(Effect::Step))
-            .chain(rest.has_more_to_apply.then_some(Effect::Step(Input::GoOn)))
+            .chain(output.has_more_to_apply.then_some(Effect::Step(Input::GoOn)))
     }
 }
 

@@ -19,8 +19,8 @@ impl Raft {
     }
 
     /// Returns the time since `then` in whole milliseconds, so that it matches the timestamps of the printed lines.
-    pub(super) fn since(&self, then: Duration) -> Duration {
-        Duration::from_millis(self.now.as_millis().saturating_sub(then.as_millis()) as u64)
+    pub(super) fn since(&self, earlier: Duration) -> Duration {
+        Duration::from_millis(self.now.as_millis().saturating_sub(earlier.as_millis()) as u64)
     }
 
     pub(super) fn report_error(&mut self, text: String) {
@@ -55,18 +55,18 @@ impl Raft {
 
     pub(super) fn report_stale_vote_request(&mut self, from: NodeId, message: &Message) {
         if let Body::PreVote { .. } | Body::RequestVote { .. } = message.body {
-            let pre = matches!(message.body, Body::PreVote { .. });
-            let why = Reason::TermIsOver { asked: message.term, current: self.current_term() };
-            self.report(Fact::Denied { pre, to: from, why });
+            let is_pre_vote = matches!(message.body, Body::PreVote { .. });
+            let reason = Reason::TermIsOver { asked: message.term, current: self.current_term() };
+            self.report(Fact::Denied { pre: is_pre_vote, to: from, why: reason });
         }
     }
 
     pub(super) fn report_vote_reply(&mut self, voter: NodeId, granted: bool) {
         let (State::PreCandidate(tally) | State::Candidate(tally)) = &self.state else { return };
-        let (pre, votes, size) = (self.role() == Role::PreCandidate, tally.votes(), self.config.size);
+        let (is_pre_vote, votes, size) = (self.role() == Role::PreCandidate, tally.votes(), self.config.size);
         self.report(match granted {
-            true => Fact::Received { pre, from: voter, votes, size },
-            false => Fact::Refused { pre, by: voter, votes, size },
+            true => Fact::Received { pre: is_pre_vote, from: voter, votes, size },
+            false => Fact::Refused { pre: is_pre_vote, by: voter, votes, size },
         });
     }
 
@@ -113,9 +113,9 @@ impl Raft {
     }
 
     /// Reports one line for each entry from `first` to `last`.
-    fn report_entries(&mut self, first: Index, last: Index, fact: impl Fn(Span) -> Fact) {
+    fn report_entries(&mut self, first: Index, last: Index, make_fact: impl Fn(Span) -> Fact) {
         for index in first..=last {
-            self.report(fact(self.span(index, index)));
+            self.report(make_fact(self.span(index, index)));
         }
     }
 
@@ -126,7 +126,9 @@ impl Raft {
             let is_same_role = (event.term, event.role) == (next.term, next.role);
             let (range, next) = match (&mut event.fact, &next.fact) {
                 (Fact::Commit { span }, Fact::Commit { span: next }) => (span, next),
-                (Fact::Append { span, source }, Fact::Append { span: next, source: same }) if source == same => {
+                (Fact::Append { span, source }, Fact::Append { span: next, source: next_source })
+                    if source == next_source =>
+                {
                     (span, next)
                 }
                 _ => return false,

@@ -14,7 +14,7 @@ impl Raft {
     /// snapshot is ignored.
     pub fn remember_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.contains(last, checksum) {
-            self.saved_commit = SavedCommit::Through(last.index);
+            self.saved_commit = SavedCommit::UpTo(last.index);
         } else if last.index > self.log.base().index {
             self.wait_for_entry(last, checksum);
         }
@@ -23,7 +23,7 @@ impl Raft {
     /// Returns the highest index known to be committed, in this run or an earlier one.
     pub fn known_committed(&self) -> Index {
         match self.saved_commit {
-            SavedCommit::Through(index) => self.commit_index().max(index.min(self.log.last().index)),
+            SavedCommit::UpTo(index) => self.commit_index().max(index.min(self.log.last().index)),
             SavedCommit::Unknown | SavedCommit::Missing(_) => self.commit_index(),
         }
     }
@@ -46,7 +46,7 @@ impl Raft {
             _ if self.diverged_at.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
             SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
-            SavedCommit::Through(_) => None,
+            SavedCommit::UpTo(_) => None,
         }
     }
 
@@ -58,7 +58,7 @@ impl Raft {
             // the node would take it for the last committed entry after a restart, and local reads would miss the later
             // ones.
             SavedCommit::Unknown if self.commit_index() == self.log.base().index => None,
-            SavedCommit::Unknown | SavedCommit::Through(_) => self.log.id(self.known_committed()),
+            SavedCommit::Unknown | SavedCommit::UpTo(_) => self.log.id(self.known_committed()),
         }
     }
 
@@ -73,7 +73,7 @@ impl Raft {
             && index >= self.leader_commit
             && self.log.id(index).is_some_and(|id| id.term == self.current_term())
         {
-            self.saved_commit = SavedCommit::Through(index);
+            self.saved_commit = SavedCommit::UpTo(index);
         }
     }
 }

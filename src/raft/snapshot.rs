@@ -87,11 +87,11 @@ impl Raft {
     }
 
     /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
-    fn on_committed_snapshot(&mut self, from: NodeId, SnapshotMeta { last, sum, .. }: SnapshotMeta) {
+    fn on_committed_snapshot(&mut self, from: NodeId, SnapshotMeta { last, sum: checksum, .. }: SnapshotMeta) {
         let compares_contents = self.config.rules.compares_contents();
         if compares_contents && last.index < self.log.base().index {
             self.request_entries_after_snapshot(from, last, 0);
-        } else if !compares_contents || self.log.contains(last, sum) {
+        } else if !compares_contents || self.log.contains(last, checksum) {
             self.send_matched(from, last.index, 0);
         } else {
             self.refuse_leader_log(from, last, &self.describe_divergence(last));
@@ -106,13 +106,14 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored: u64) {
+    pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         // Ignore a chunk from an earlier transfer, which another leader's snapshot has interrupted.
-        let is_awaited =
-            |incoming: &&mut IncomingSnapshot| incoming.meta == meta && incoming.pending_chunk_end == Some(stored);
+        let is_awaited = |incoming: &&mut IncomingSnapshot| {
+            incoming.meta == meta && incoming.pending_chunk_end == Some(stored_bytes)
+        };
         let Some(incoming) = self.incoming_snapshot.as_mut().filter(is_awaited) else { return };
-        (incoming.stored_bytes, incoming.pending_chunk_end) = (stored, None);
-        self.send_chunk_ack(meta, stored);
+        (incoming.stored_bytes, incoming.pending_chunk_end) = (stored_bytes, None);
+        self.send_chunk_ack(meta, stored_bytes);
     }
 
     fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
@@ -121,12 +122,15 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, why: String) {
+    pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, reason: String) {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_some() {
             // The leader verifies its file and resends it. The same snapshot may fail many times, so report it only
             // once.
             if self.discarded_snapshot.replace(meta) != Some(meta) {
-                self.report_error(format!("discarded the snapshot through {}: {why}; requesting it again", meta.last));
+                self.report_error(format!(
+                    "discarded the snapshot through {}: {reason}; requesting it again",
+                    meta.last
+                ));
             }
             self.send_chunk_ack(meta, 0);
         }
@@ -150,16 +154,16 @@ impl Raft {
             let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
             return self.refuse_leader_log(from, meta.last, &description);
         }
-        let SnapshotMeta { last, sum, bytes, .. } = meta;
-        let mine = self.log.id(last.index).filter(|_| self.log.sum(last.index) == sum);
-        let keeps_tail = self.config.rules.keeps_tail(last, mine);
-        self.ready.compacted = self.log.install(last, sum, keeps_tail);
+        let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
+        let local_entry = self.log.id(last.index).filter(|_| self.log.sum(last.index) == checksum);
+        let keeps_tail = self.config.rules.keeps_tail(last, local_entry);
+        self.ready.compacted = self.log.install(last, checksum, keeps_tail);
         self.set_commit_index(last.index);
         self.leader_commit = self.leader_commit.max(last.index);
         (self.last_applied, self.output.logged_commit) = (last.index, last.index);
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
-        self.report(Fact::Installed { last, sum, bytes, from });
+        self.report(Fact::Installed { last, sum: checksum, bytes, from });
         self.update_identity(self.config.rules.installed_identity(self.identity(), identity));
         self.send_matched(from, last.index, 0);
     }

@@ -178,7 +178,7 @@ pub enum SavedCommit {
     Unknown,
     /// The log is committed up to this index, so no leader may overwrite those entries. After a restart, this index may
     /// be ahead of `commit_index`.
-    Through(Index),
+    UpTo(Index),
     /// The log has lost the saved entry.
     Missing(MissingEntry),
 }
@@ -190,9 +190,9 @@ pub struct MissingEntry {
     /// The checksum of the log up to the entry.
     pub checksum: u32,
     /// The peers whose last vote request shows that they lack the entry too.
-    pub peers_without: BTreeSet<NodeId>,
+    pub peers_lacking_it: BTreeSet<NodeId>,
     /// True once the error about this entry has been printed.
-    pub is_logged: bool,
+    pub is_reported: bool,
 }
 
 /// Bugs that the simulation injects by changing the state before or after a step.
@@ -245,10 +245,10 @@ impl Raft {
             config,
         };
         let last = raft.log.last();
-        let sum = raft.log.sum(last.index);
+        let checksum = raft.log.sum(last.index);
         let Config { size, new_disk, disk, .. } = raft.config;
         let settings = raft.config.settings.clone();
-        raft.report(Fact::Start { size, settings, new_disk, snapshot: base, last, sum, disk: Some(disk) });
+        raft.report(Fact::Start { size, settings, new_disk, snapshot: base, last, sum: checksum, disk: Some(disk) });
         raft.reset_election_timer();
         let ready = std::mem::take(&mut raft.ready).into_ready(&mut raft.log);
         (raft, ready)
@@ -312,30 +312,34 @@ impl Raft {
     }
 
     /// Converts to follower. The term and the vote are kept, because a vote is valid for the entire term (§5.2).
-    pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: Reason) {
+    pub(super) fn become_follower(&mut self, leader: Option<NodeId>, reason: Reason) {
         self.report_appended();
-        let from = self.role();
+        let old_role = self.role();
         let old_state = std::mem::replace(&mut self.state, State::Follower { leader });
         if let State::Leader(leader) = old_state {
-            let unknown = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
-            self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, unknown(index))));
+            let refusal = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
+            self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, refusal(index))));
             // A read has no effect, so its client can safely retry.
             self.ready.refusals.extend(leader.pending_reads.into_iter().map(|(_, token)| (token, Refusal::NoLeader)));
             self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
             self.last_contact = self.now;
             self.reset_election_timer();
         }
-        if from != Role::Follower {
-            self.report(Fact::State { from, why });
+        if old_role != Role::Follower {
+            self.report(Fact::State { from: old_role, why: reason });
         }
     }
 
     /// Converts to any role but follower, and reports the change. A repeated pre-vote is reported as a retry.
-    pub(super) fn change_role(&mut self, state: State, why: Reason) {
-        let from = self.role();
+    pub(super) fn change_role(&mut self, state: State, reason: Reason) {
+        let old_role = self.role();
         self.state = state;
-        let is_retry = from == Role::PreCandidate && self.role() == from;
-        self.report(if is_retry { Fact::AskedAgain { why } } else { Fact::State { from, why } });
+        let is_retry = old_role == Role::PreCandidate && self.role() == old_role;
+        self.report(if is_retry {
+            Fact::AskedAgain { why: reason }
+        } else {
+            Fact::State { from: old_role, why: reason }
+        });
     }
 
     /// Restarts the election timer. `RaftTimers::set_election` in `node/raft_loop/timers.rs` draws the random timeout.

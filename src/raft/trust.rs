@@ -46,9 +46,9 @@ impl Raft {
                 self.ready.messages.retain(|(to, message)| *to != node || message.body.kind() != Kind::Answer);
                 true
             }
-            Standing::Untrusted { complaint, refuse } => {
-                complaint.iter().for_each(|error| self.report_repeated_error(error));
-                refuse.into_iter().for_each(|disk| self.send(node, Body::Refused { disk }));
+            Standing::Untrusted { complaint: error, refuse: registered_disk } => {
+                error.iter().for_each(|error| self.report_repeated_error(error));
+                registered_disk.into_iter().for_each(|disk| self.send(node, Body::Refused { disk }));
                 false
             }
         }
@@ -74,9 +74,9 @@ impl Raft {
     /// Steps down if this node may not vote in this term, because its vote for itself is then invalid.
     fn step_down_if_ineligible(&mut self) {
         if self.role() != Role::Follower
-            && let Err(why) = self.check_may_vote(self.current_term())
+            && let Err(reason) = self.check_may_vote(self.current_term())
         {
-            self.become_follower(None, why);
+            self.become_follower(None, reason);
         }
     }
 
@@ -95,9 +95,9 @@ impl Raft {
         &self,
         term: Term,
         last_log: EntryId,
-        disk: Option<DiskId>,
+        readmitted_disk: Option<DiskId>,
     ) -> Result<(), Reason> {
-        if disk != Some(self.config.disk) {
+        if readmitted_disk != Some(self.config.disk) {
             self.check_may_vote(term)?;
         }
         self.check_against_missing_entry(last_log)
@@ -144,11 +144,11 @@ impl Raft {
         let refusal = match self.trust.readmission(node, is_leader, self.log.disk_entries()) {
             Readmission::AskLeader => return self.redirect_to_leader(token),
             Readmission::NotRefused => Refusal::NotRefused { node },
-            Readmission::Cannot(why) => Refusal::CannotReadmit { why },
+            Readmission::Cannot(reason) => Refusal::CannotReadmit { why: reason },
             Readmission::With(disk) => {
-                let before = self.log.last();
+                let old_last = self.log.last();
                 self.propose(token, Command::Readmit { node, disk });
-                if self.log.last() != before {
+                if self.log.last() != old_last {
                     self.reset_progress(node);
                 }
                 return;
@@ -169,8 +169,8 @@ impl Raft {
     pub(super) fn update_identity(&mut self, identity: Identity) {
         let Some(readmitted) = self.trust.update_identity(identity, self.log.disk_entries()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));
-        for (peer, Disk { id: disk, since: by }) in readmitted {
-            self.report(Fact::Readmitted { peer, by, disk });
+        for (peer, Disk { id: disk, since: entry }) in readmitted {
+            self.report(Fact::Readmitted { peer, by: entry, disk });
             self.reset_progress(peer);
         }
         self.step_down_if_ineligible();

@@ -19,9 +19,9 @@ impl Raft {
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
             return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
         }
-        let trusted = self.check_sender(hello, Some(&message));
+        let is_trusted = self.check_sender(hello, Some(&message));
         // `heeds` returns `None` for an untrusted sender. It is a rule so that tests can replace it with a bug.
-        let Some(message) = self.config.rules.heeds(message, trusted) else { return };
+        let Some(message) = self.config.rules.heeds(message, is_trusted) else { return };
         if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
             return self.report_error(format!(
                 "{from} reports t{}, which is impossibly far ahead of t{}; ignored. Stop whatever sends it",

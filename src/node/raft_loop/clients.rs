@@ -27,7 +27,7 @@ pub struct Clients {
     /// True if the last flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections. With that many clients, the
     /// loop collects their appends into larger disk writes (`group_commit.rs`).
     pub needs_group_commit: bool,
-    lines: ClientLineLimiter,
+    line_limiter: ClientLineLimiter,
     /// Serves the reads that this node answers from its own state, without contacting the leader.
     pub local_reads: LocalReads,
     random: Random,
@@ -38,7 +38,7 @@ impl Clients {
         Clients {
             unflushed: Vec::new(),
             needs_group_commit: false,
-            lines: ClientLineLimiter::new(now),
+            line_limiter: ClientLineLimiter::new(now),
             local_reads: LocalReads::default(),
             random: Random::from_os(),
         }
@@ -62,8 +62,8 @@ impl Clients {
             // A linearizable read, which the algorithm has already confirmed.
             read if read.is_read() => Reply::Page(questions::page(read, &replica.store, replica.time_since_contact())),
             _ if replica.node.is_rejected() => Answer::not_ready("a majority of the nodes rejects it").into(),
-            local => {
-                Reply::Page(self.local_reads.page(local, &replica.raft, &replica.store, replica.time_since_contact()))
+            query => {
+                Reply::Page(self.local_reads.page(query, &replica.raft, &replica.store, replica.time_since_contact()))
             }
         };
         self.reply(to, reply);
@@ -74,9 +74,9 @@ impl Clients {
     pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
         match to {
             // This fails only if the connection is closed.
-            ReplyTo::Thread(to) => drop(to.send(reply.into())),
-            ReplyTo::Loop(number, writer) => {
-                if writer.push(number, reply.into()) {
+            ReplyTo::Thread(sender) => drop(sender.send(reply.into())),
+            ReplyTo::Loop(request_number, writer) => {
+                if writer.push(request_number, reply.into()) {
                     self.unflushed.push(writer);
                 }
             }
@@ -94,7 +94,7 @@ impl Clients {
 
     /// Logs a CLIENT line, or only counts it if it repeats a recent `dedup_key` or exceeds the rate limit.
     pub fn report(&mut self, dedup_key: &str, text: &str, replica: &Replica) {
-        if let Some(text) = self.lines.filter(replica.node.clock.now(), dedup_key, text) {
+        if let Some(text) = self.line_limiter.filter(replica.node.clock.now(), dedup_key, text) {
             replica.report(Fact::Client { text });
         }
     }
@@ -111,7 +111,7 @@ impl Clients {
 
     /// Logs the counts of suppressed lines that are due.
     pub fn report_suppressed(&mut self, replica: &Replica) {
-        for text in self.lines.due_summaries(replica.node.clock.now()) {
+        for text in self.line_limiter.due_summaries(replica.node.clock.now()) {
             replica.report(Fact::Client { text });
         }
     }
@@ -119,7 +119,7 @@ impl Clients {
     /// Logs all counts of suppressed lines now, with the term and role from before the last step. Call it when the role
     /// changes. Otherwise a follower's "redirected to node_3" could appear later, with the role LEADER.
     pub fn flush_suppressed(&mut self, replica: &Replica) {
-        for text in self.lines.flush() {
+        for text in self.line_limiter.flush() {
             replica.report_before_step(Fact::Client { text });
         }
     }

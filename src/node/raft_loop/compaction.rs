@@ -38,7 +38,7 @@ pub struct Compaction {
     file: Option<Arc<SnapshotFile>>,
     /// The complete snapshots received in this iteration of the raft loop. There is more than one only if the leader
     /// changed while the snapshot thread was busy.
-    received: Vec<Stored>,
+    received_snapshots: Vec<Stored>,
     /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
     installed_store: Option<Store>,
 }
@@ -46,20 +46,20 @@ pub struct Compaction {
 impl Compaction {
     /// Starts the snapshot thread. `file` is the node's current snapshot.
     pub fn start(
-        receiver: Receiver,
+        chunk_writer: Receiver,
         inbox: Inbox,
         min_log_bytes: u64,
         file: Option<Arc<SnapshotFile>>,
     ) -> Result<Compaction, String> {
-        let jobs = snapshots::start(receiver, inbox)?;
-        let received = Vec::new();
+        let jobs = snapshots::start(chunk_writer, inbox)?;
+        let received_snapshots = Vec::new();
         Ok(Compaction {
             jobs,
             min_log_bytes,
             is_writing: false,
             verifying: None,
             file,
-            received,
+            received_snapshots,
             installed_store: None,
         })
     }
@@ -72,10 +72,10 @@ impl Compaction {
     /// Handles a result of the snapshot thread. Returns the input for the algorithm, if there is one.
     pub fn on_result(&mut self, result: SnapshotResult, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
         match result {
-            SnapshotResult::Made(Ok(made)) => self.publish(made, replica),
-            SnapshotResult::Made(Err(why)) => self.on_snapshot_error(why, replica).map(|()| None),
+            SnapshotResult::Made(Ok(snapshot)) => self.publish(snapshot, replica),
+            SnapshotResult::Made(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
             SnapshotResult::Checked(result) => self.on_verified(result, replica).map(|()| None),
-            SnapshotResult::Stored(meta, received) => Ok(Some(self.on_chunk_stored(meta, received?, replica))),
+            SnapshotResult::Stored(meta, outcome) => Ok(Some(self.on_chunk_stored(meta, outcome?, replica))),
         }
     }
 
@@ -110,16 +110,16 @@ impl Compaction {
     }
 
     /// Replaces the old log files with the new snapshot, unless a newer one from a leader was installed meanwhile.
-    fn publish(&mut self, made: Made, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
+    fn publish(&mut self, snapshot: Made, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
         self.is_writing = false;
-        match replica.write(replica.status(), |wal| wal.publish(made))? {
+        match replica.write(replica.status(), |wal| wal.publish(snapshot))? {
             Published::InPlace(file) => {
                 let meta = file.meta();
                 self.replace_file(Some(file));
                 Ok(Some(Input::SnapshotMade { meta }))
             }
-            Published::Outdated(made) => {
-                self.free(made);
+            Published::Outdated(snapshot) => {
+                self.free(snapshot);
                 Ok(None)
             }
         }
@@ -129,10 +129,10 @@ impl Compaction {
     /// error is fatal.
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica) -> Result<(), DiskError> {
         self.is_writing = false;
-        let DiskError { path, what, no_room: true, .. } = error else { return Err(error) };
+        let DiskError { path, what: description, no_room: true, .. } = error else { return Err(error) };
         let help =
             "help: free some disk space. The node keeps running, and retries when the log has grown by the same amount";
-        replica.report(Fact::Error { text: format!("{}: {what}; {help}", path.display()) });
+        replica.report(Fact::Error { text: format!("{}: {description}; {help}", path.display()) });
         Ok(())
     }
 
@@ -148,12 +148,12 @@ impl Compaction {
     /// one.
     fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica) -> Result<(), DiskError> {
         match self.verifying.take().zip(result.err()) {
-            Some((meta, why)) if self.file(meta).is_some() => {
+            Some((meta, reason)) if self.file(meta).is_some() => {
                 // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise
                 // receive and reject the corrupt one again and again.
                 self.replace_file(None);
                 let text = format!(
-                    "the snapshot on this node's disk is damaged: {why}; writing a new one from memory. Do not \
+                    "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not \
                      trust this disk"
                 );
                 replica.report(Fact::Error { text });
@@ -173,23 +173,23 @@ impl Compaction {
 
     /// Queues a chunk from the leader for the snapshot thread, or tells the algorithm that the queue is full.
     pub fn store_chunk(&self, chunk: StoreChunk, inbox: &Inbox) {
-        let (meta, why) = (chunk.meta, "too many chunks are waiting for the disk".to_string());
+        let (meta, reason) = (chunk.meta, "too many chunks are waiting for the disk".to_string());
         if !self.jobs.try_push(Job::Store(chunk)) {
-            inbox.force_push(Incoming::Input(Input::SnapshotBroken { meta, why }));
+            inbox.force_push(Incoming::Input(Input::SnapshotBroken { meta, why: reason }));
         }
     }
 
     /// Converts the result of storing a chunk to an input. After the last chunk, also checks that the snapshot contains
     /// everything that this node has committed.
-    fn on_chunk_stored(&mut self, meta: SnapshotMeta, received: Received, replica: &Replica) -> Input {
-        match received {
-            Received::Through(through) => Input::ChunkStored { meta, through },
-            Received::Broken(why) => Input::SnapshotBroken { meta, why },
-            Received::Whole(stored) => {
+    fn on_chunk_stored(&mut self, meta: SnapshotMeta, outcome: Received, replica: &Replica) -> Input {
+        match outcome {
+            Received::Through(stored_bytes) => Input::ChunkStored { meta, through: stored_bytes },
+            Received::Broken(reason) => Input::SnapshotBroken { meta, why: reason },
+            Received::Whole(snapshot) => {
                 let (store, raft) = (&replica.store, &replica.raft);
-                let extends_state = stored.store().descends_from(store, raft.committed_after(store.last_applied()));
-                let identity = stored.identity().clone();
-                self.received.push(*stored);
+                let extends_state = snapshot.store().descends_from(store, raft.committed_after(store.last_applied()));
+                let identity = snapshot.identity().clone();
+                self.received_snapshots.push(*snapshot);
                 Input::SnapshotStored { meta, identity, goes_on: extends_state }
             }
         }
@@ -197,10 +197,10 @@ impl Compaction {
 
     /// Replaces everything on disk with a leader's snapshot and a new log file.
     pub fn install(&mut self, meta: SnapshotMeta, records: &[Record], wal: &mut Wal) -> Result<(), DiskError> {
-        let Some(position) = self.received.iter().position(|stored| stored.meta() == meta) else {
+        let Some(position) = self.received_snapshots.iter().position(|snapshot| snapshot.meta() == meta) else {
             panic!("the snapshot through {} is installed, but was never stored", meta.last)
         };
-        let (file, store) = wal.install(records, self.received.swap_remove(position))?;
+        let (file, store) = wal.install(records, self.received_snapshots.swap_remove(position))?;
         self.installed_store = Some(store);
         self.replace_file(Some(file));
         Ok(())
@@ -208,17 +208,18 @@ impl Compaction {
 
     /// Replaces the state machine with the snapshot that `install` has written.
     pub fn replace_store(&mut self, meta: SnapshotMeta, store: &mut Store) {
-        let Some(new) = self.installed_store.take().filter(|new| new.last_applied() == meta.last.index) else {
+        let Some(new_store) = self.installed_store.take().filter(|store| store.last_applied() == meta.last.index)
+        else {
             panic!("the snapshot through {} is installed, but was never written", meta.last)
         };
-        self.free(std::mem::replace(store, new));
+        self.free(std::mem::replace(store, new_store));
     }
 
     /// Frees the received snapshots that the algorithm did not install.
     pub fn free_unused_snapshots(&mut self) {
-        let stored = std::mem::take(&mut self.received);
-        if !stored.is_empty() {
-            self.free(stored);
+        let snapshots = std::mem::take(&mut self.received_snapshots);
+        if !snapshots.is_empty() {
+            self.free(snapshots);
         }
     }
 
@@ -228,8 +229,8 @@ impl Compaction {
     }
 
     fn replace_file(&mut self, file: Option<Arc<SnapshotFile>>) {
-        if let Some(old) = std::mem::replace(&mut self.file, file) {
-            self.free(old);
+        if let Some(old_file) = std::mem::replace(&mut self.file, file) {
+            self.free(old_file);
         }
     }
 }
@@ -237,6 +238,6 @@ impl Compaction {
 /// Continues the log in a new file. Returns the job that writes the snapshot, with a copy of the state machine. That
 /// copy is cheap, because it shares its strings with the original.
 fn rotate_log(replica: &mut Replica) -> Result<Sealed, DiskError> {
-    let (opening, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
-    replica.write(replica.status(), |wal| wal.rotate(&opening, store))
+    let (first_records, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
+    replica.write(replica.status(), |wal| wal.rotate(&first_records, store))
 }

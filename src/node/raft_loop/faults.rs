@@ -15,16 +15,16 @@ use crate::wire::client::Answer;
 use crate::wire::fault::Fault;
 
 impl RaftLoop {
-    pub(super) fn list_faults(&mut self, reply: ReplyTo) {
-        self.clients.reply(reply, faults::list_active(&self.node));
+    pub(super) fn list_faults(&mut self, reply_to: ReplyTo) {
+        self.clients.reply(reply_to, faults::list_active(&self.node));
     }
 
     /// Injects a fault, or replies with the reason for rejecting it. Call it only when everything is synced.
-    pub(super) fn inject_fault(&mut self, fault: &Fault, reply: ReplyTo) -> Result<(), DiskError> {
+    pub(super) fn inject_fault(&mut self, fault: &Fault, reply_to: ReplyTo) -> Result<(), DiskError> {
         if let Some((code, reason)) = faults::rejection(&self.node, fault) {
             let text = format!("fault {fault} refused: {reason}");
             self.clients.report(&text, &text, &self.replica);
-            self.clients.reply(reply, Answer::error(code, &reason));
+            self.clients.reply(reply_to, Answer::error(code, &reason));
             return Ok(());
         }
         faults::announcement(&self.node, fault).into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
@@ -38,7 +38,7 @@ impl RaftLoop {
         }
         self.node.timers_running.store(self.timers.is_running(), Relaxed);
         // A fault that blocks this thread, such as a pause, returns the line to log when it is over.
-        let end_text = faults::inject(&self.node, fault, |answer| self.clients.reply(reply, answer));
+        let end_text = faults::inject(&self.node, fault, |answer| self.clients.reply(reply_to, answer));
         end_text.into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
         // Some faults change the limits on the size and number of messages in flight.
         self.replica.raft.set_window(faults::window(&self.node));

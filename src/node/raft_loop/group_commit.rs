@@ -11,8 +11,8 @@ impl RaftLoop {
     /// Collects more appends in `work`, and handles all other inputs meanwhile. Returns once the whole log is
     /// committed, and at the latest [`GROUP_COMMIT_DELAY`] after `started_at`. Does not wait if there are only a few
     /// clients.
-    pub(super) fn collect_appends(&mut self, work: &mut Work, started: Instant) -> Result<(), DiskError> {
-        let (deadline, mut is_done) = (started + GROUP_COMMIT_DELAY, work.appends.is_empty());
+    pub(super) fn collect_appends(&mut self, work: &mut Work, started_at: Instant) -> Result<(), DiskError> {
+        let (deadline, mut is_done) = (started_at + GROUP_COMMIT_DELAY, work.appends.is_empty());
         while !is_done {
             let (raft, now) = (&self.replica.raft, Instant::now());
             is_done =

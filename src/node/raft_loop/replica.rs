@@ -32,7 +32,7 @@ pub struct Replica {
     /// When this node last heard from a leader or, as leader, from a majority. It is kept when the leader is lost.
     last_contact: Option<Duration>,
     /// The term and role at the last sync.
-    on_disk: (Term, Role),
+    synced_state: (Term, Role),
     meter: LoadMeter,
     slow_sync: SlowSyncWarning,
     /// The index in the file `committed`, which keeps the last committed entry across restarts.
@@ -54,19 +54,19 @@ struct LoadMeter {
     /// The maximum length of the raft loop's inbox in the current interval.
     max_queue_len: u64,
     /// The entries per second and the maximum inbox length in the previous interval.
-    previous: (u64, u64),
+    previous_load: (u64, u64),
 }
 
 impl LoadMeter {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     /// Records the length of the inbox, and starts a new interval when one is due.
-    fn record(&mut self, now: Duration, entries: u64, items: usize) {
+    fn record(&mut self, now: Duration, entries: u64, inbox_len: usize) {
         if now.saturating_sub(self.started_at) >= LoadMeter::INTERVAL {
-            let previous = (self.entries_per_second(now, entries), self.max_queue_len);
-            *self = LoadMeter { started_at: now, entries, max_queue_len: 0, previous };
+            let previous_load = (self.entries_per_second(now, entries), self.max_queue_len);
+            *self = LoadMeter { started_at: now, entries, max_queue_len: 0, previous_load };
         }
-        self.max_queue_len = self.max_queue_len.max(items as u64);
+        self.max_queue_len = self.max_queue_len.max(inbox_len as u64);
     }
 
     fn entries_per_second(&self, now: Duration, entries: u64) -> u64 {
@@ -77,8 +77,8 @@ impl LoadMeter {
 
 impl Replica {
     pub fn new(node: Arc<Shared>, raft: Raft, wal: Wal, store: Store) -> Replica {
-        let (stepped_at, on_disk) = (node.clock.now(), (raft.current_term(), raft.role()));
-        let meter = LoadMeter { started_at: stepped_at, entries: 0, max_queue_len: 0, previous: (0, 0) };
+        let (stepped_at, synced_state) = (node.clock.now(), (raft.current_term(), raft.role()));
+        let meter = LoadMeter { started_at: stepped_at, entries: 0, max_queue_len: 0, previous_load: (0, 0) };
         let saved_commit = raft.commit_to_save().map_or(0, |last| last.index);
         let slow_sync = SlowSyncWarning::default();
         Replica {
@@ -88,7 +88,7 @@ impl Replica {
             store,
             stepped_at,
             last_contact: None,
-            on_disk,
+            synced_state,
             meter,
             slow_sync,
             saved_commit,
@@ -98,15 +98,15 @@ impl Replica {
         }
     }
 
-    pub fn record_load(&mut self, items: usize) {
-        self.meter.record(self.node.clock.now(), self.wal.entries(), items);
+    pub fn record_load(&mut self, inbox_len: usize) {
+        self.meter.record(self.node.clock.now(), self.wal.entries(), inbox_len);
     }
 
     pub fn step(&mut self, inputs: Vec<Input>) -> Ready {
         self.stepped_at = self.node.clock.now();
-        let extra = inputs.iter().find_map(|input| extra_heartbeat::log_line(&self.raft, input));
+        let heartbeat_line = inputs.iter().find_map(|input| extra_heartbeat::log_line(&self.raft, input));
         let mut ready = self.raft.step(self.stepped_at, inputs);
-        extra.into_iter().for_each(|fact| self.report_extra_heartbeat(fact, &mut ready));
+        heartbeat_line.into_iter().for_each(|fact| self.report_extra_heartbeat(fact, &mut ready));
         self.use_ranges_if_needed(&mut ready);
         if let Some(elapsed) = self.raft.time_since_contact() {
             self.last_contact = Some(self.stepped_at.saturating_sub(elapsed));
@@ -165,7 +165,7 @@ impl Replica {
 
     /// Records that the last step is on disk.
     pub fn mark_synced(&mut self) {
-        self.on_disk = (self.raft.current_term(), self.raft.role());
+        self.synced_state = (self.raft.current_term(), self.raft.role());
     }
 
     /// Updates the file `committed`, for the next startup.
@@ -178,21 +178,21 @@ impl Replica {
     }
 
     pub fn report(&self, fact: Fact) {
-        self.log(fact, self.node.clock.now(), (self.raft.current_term(), self.raft.role()));
+        self.print(fact, self.node.clock.now(), (self.raft.current_term(), self.raft.role()));
     }
 
     /// Prints a line with the term and role that are on disk. After a failed write the algorithm is ahead of the disk,
     /// and a line must not show state that a restart will lose.
     pub fn report_on_disk(&self, fact: Fact) {
-        self.log(fact, self.node.clock.now(), self.on_disk);
+        self.print(fact, self.node.clock.now(), self.synced_state);
     }
 
     /// Prints a line that precedes those of the last step. Call it before that step is synced.
     pub fn report_before_step(&self, fact: Fact) {
-        self.log(fact, self.stepped_at, self.on_disk);
+        self.print(fact, self.stepped_at, self.synced_state);
     }
 
-    fn log(&self, fact: Fact, at: Duration, (term, role): (Term, Role)) {
+    fn print(&self, fact: Fact, at: Duration, (term, role): (Term, Role)) {
         self.node.log.report(Event { at, node: self.node.id, term, role, fact });
     }
 
@@ -208,17 +208,17 @@ impl Replica {
     }
 
     pub fn status(&self) -> NodeStatus {
-        let sent: Vec<_> = self.node.links.values().map(|link| link.sent()).collect();
+        let traffic: Vec<_> = self.node.links.values().map(|link| link.sent()).collect();
         let metrics = Metrics {
             heard: self.time_since_contact(),
             uptime: self.node.clock.uptime(),
             log_bytes: self.wal.log_bytes(),
             syncs: self.wal.syncs(),
-            sent: sent.iter().map(|sent| sent.messages).sum(),
-            sent_bytes: sent.iter().map(|sent| sent.bytes).sum(),
+            sent: traffic.iter().map(|totals| totals.messages).sum(),
+            sent_bytes: traffic.iter().map(|totals| totals.bytes).sum(),
             entries: self.wal.entries(),
-            entries_per_second: self.meter.previous.0,
-            queue: self.meter.previous.1,
+            entries_per_second: self.meter.previous_load.0,
+            queue: self.meter.previous_load.1,
         };
         questions::status(&self.raft, &self.store, &metrics)
     }

@@ -25,14 +25,14 @@ pub enum Job {
 impl Job {
     /// Returns the approximate memory use in bytes.
     fn weight(&self) -> usize {
-        let payload = if let Job::Store(chunk) = self { chunk.data.len() } else { 0 };
-        size_of::<Job>() + payload
+        let payload_bytes = if let Job::Store(chunk) = self { chunk.data.len() } else { 0 };
+        size_of::<Job>() + payload_bytes
     }
 }
 
 /// Starts the thread `snapshots`, and returns its job queue. The thread stores a leader's chunks with `chunk_writer`,
 /// and sends its results to `inbox` as [`Incoming::Snapshot`].
-pub fn start(mut receiver: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
+pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(SNAPSHOT_JOBS, SNAPSHOT_JOB_BYTES, Job::weight));
     let worker_jobs = jobs.clone();
     let work = move || {
@@ -40,9 +40,9 @@ pub fn start(mut receiver: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, St
         while worker_jobs.take_all(&mut batch, None) {
             for job in batch.drain(..) {
                 let result = match job {
-                    Job::Write(sealed) => SnapshotResult::Made(sealed.make()),
+                    Job::Write(writer) => SnapshotResult::Made(writer.make()),
                     Job::Verify(file) => SnapshotResult::Checked(file.verify()),
-                    Job::Store(chunk) => SnapshotResult::Stored(chunk.meta, receiver.store(&chunk)),
+                    Job::Store(chunk) => SnapshotResult::Stored(chunk.meta, chunk_writer.store(&chunk)),
                     Job::Drop(value) => {
                         drop(value);
                         continue;
