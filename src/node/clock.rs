@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// A monotonic clock that reports the time since the Unix epoch. It starts at the system time but ignores later changes
-/// to it, which must neither trigger nor delay an election.
+/// A monotonic clock that reports the time since the Unix epoch. It starts at the system time, but ignores later
+/// changes of the system clock. Such a change must neither trigger nor delay an election.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     started: Instant,
@@ -20,6 +20,7 @@ impl Clock {
         self.time(Instant::now())
     }
 
+    /// Converts an `Instant` to a time of this clock.
     pub fn time(&self, instant: Instant) -> Duration {
         self.start_time + instant.saturating_duration_since(self.started)
     }

@@ -5,6 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 /// Blocks threads during a pause, like SIGSTOP. Threads check the gate before any externally visible action.
+///
+/// A pause holds the write lock, so a thread that takes the read lock blocks until the pause is over.
 #[derive(Clone, Default)]
 pub struct Gate(Arc<RwLock<()>>);
 

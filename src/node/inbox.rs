@@ -16,25 +16,25 @@ pub enum Incoming {
     Input(Input),
     /// A client request.
     Request { request: Request, reply: ReplyTo },
-    /// An error on an inbound connection, to be logged as a CLIENT line. Errors with the same `dedup_key` are logged
-    /// once, then at growing intervals with a count.
+    /// An error on an inbound connection, to be logged as a CLIENT line. Of the errors with the same `dedup_key`, the
+    /// first is logged at once. Repeats are counted, and the count is logged at growing intervals.
     ClientError { dedup_key: String, text: String },
     /// Like `ClientError`, but logged as an ERROR line.
     Error { dedup_key: String, text: String },
     /// A result from the snapshot thread.
     Snapshot(Box<SnapshotResult>),
-    /// A sender failed to read a chunk of this snapshot.
+    /// A peer's sender thread failed to read a chunk of this snapshot from the disk.
     SnapshotUnreadable(SnapshotMeta),
-    /// The election timer thread woke up.
+    /// The election timer thread woke up, so the raft loop must check whether the election timeout has expired.
     ElectionAlarm,
 }
 
 pub enum SnapshotResult {
-    /// The outcome of writing a snapshot of the state machine.
+    /// The outcome of writing a snapshot of the state machine. `Made` is the new file, which is not in use yet.
     Made(Result<Made, DiskError>),
     /// The outcome of verifying the current snapshot file.
     Checked(Result<(), String>),
-    /// The outcome of storing a chunk of a leader's snapshot.
+    /// The outcome of storing a chunk of a leader's snapshot. `Received` tells whether the snapshot is complete.
     Stored(SnapshotMeta, Result<Received, DiskError>),
 }
 
@@ -54,9 +54,11 @@ impl Incoming {
 
 pub type Inbox = Arc<Queue<Incoming>>;
 
+/// The destination of the reply to a client request.
 pub enum ReplyTo {
     /// The connection's thread, which is blocked on this channel.
     Thread(Sender<Reply>),
-    /// The connection's writer, which the raft loop drives itself. The number identifies the request.
+    /// The connection's writer, through which the raft loop writes the reply to the socket itself. The number is the
+    /// request's position on its connection, and keeps the replies in order.
     Loop(u64, Arc<ReplyWriter>),
 }

@@ -1,7 +1,7 @@
-//! A multi-producer, single-consumer queue, bounded by both item count and total weight.
+//! A multi-producer, single-consumer queue, bounded by both item count and total weight (memory usage).
 //!
 //! `std::sync::mpsc` bounds only the count, but items here range from a byte to 64 KiB. It also yields one item at a
-//! time, whereas the readers here process everything that is queued as one batch.
+//! time, whereas the consumers in this node process all queued items at once.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};

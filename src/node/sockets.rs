@@ -8,8 +8,11 @@ use super::limits::{LOOP_WRITE_TIMEOUT, WRITE_POLL_INTERVAL};
 
 /// Writes all of `text`, retrying while the socket is full.
 ///
-/// `should_retry` receives the time since the last progress, which is zero after a partial write. The socket's write
-/// timeout is [`LOOP_WRITE_TIMEOUT`] before the call and after a successful one.
+/// Whenever the write is incomplete, `should_retry` decides whether to continue. It receives the time since the last
+/// progress, which is zero after a partial write.
+///
+/// The socket's write timeout must be [`LOOP_WRITE_TIMEOUT`] on entry. It is raised for the retries, and restored on
+/// success.
 pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl Fn(Duration) -> bool) -> io::Result<()> {
     let (mut rest, mut last_progress) = (text.as_bytes(), Instant::now());
     let mut timeout_raised = false;
@@ -34,7 +37,7 @@ pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl F
     if timeout_raised { stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT)) } else { Ok(()) }
 }
 
-/// Returns whether a read or write timed out or was interrupted. Platforms report timeouts with different kinds.
+/// Returns whether a read or write timed out or was interrupted. The `ErrorKind` of a timeout depends on the platform.
 pub fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut | io::ErrorKind::Interrupted)
 }

@@ -27,7 +27,8 @@ pub fn fatal(text: &str) -> ! {
     exit(1)
 }
 
-/// Makes a panic in any thread exit the process, in every build profile. A partly running node is worse than none.
+/// Makes a panic in any thread exit the process, in every build profile. Raft tolerates a crashed node, but not
+/// necessarily one that keeps running without some of its threads.
 pub fn exit_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = thread::current();

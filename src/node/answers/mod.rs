@@ -1,8 +1,11 @@
 //! Sends the replies to a connection's write requests, in request order.
 //!
 //! The raft loop writes these replies itself, once per iteration, because handing them to the connection's thread would
-//! cost a wake-up each. A client that does not read must not block the loop. After a short timeout, a background thread
-//! therefore takes over until everything is written or the client is disconnected.
+//! cost a wake-up each. A client that does not read must not block the loop. If its socket stays full for a short
+//! timeout, a background thread takes over until everything is written or the client is disconnected.
+//!
+//! An `Answer` is one line of the client protocol. A [`Reply`] is the complete response to a request: one or more
+//! lines.
 
 pub mod reply;
 
@@ -23,7 +26,7 @@ use reply::Reply;
 /// Orders, buffers and writes the replies of one connection.
 pub struct ReplyWriter {
     stream: Arc<TcpStream>,
-    /// Closed while a fault pauses the node.
+    /// Blocks the background thread while an injected fault pauses the node.
     gate: Gate,
     /// Number of requests whose replies have not been written.
     unanswered: Arc<AtomicUsize>,
@@ -49,8 +52,8 @@ struct WriterState {
 }
 
 impl ReplyWriter {
-    /// Creates a writer. `unanswered` is shared with the connection's slot, which is not idle while requests are in
-    /// flight.
+    /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener reads that counter
+    /// too, so that it never evicts a connection that is waiting for a reply.
     pub fn new(stream: Arc<TcpStream>, gate: Gate, unanswered: Arc<AtomicUsize>) -> io::Result<Arc<ReplyWriter>> {
         stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT))?;
         Ok(Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() }))
@@ -70,6 +73,7 @@ impl ReplyWriter {
         self.wait_for_at_most(0).map(drop)
     }
 
+    /// Blocks until at most `max_unanswered` requests are in flight. Fails if the connection is closed.
     fn wait_for_at_most(&self, max_unanswered: usize) -> io::Result<MutexGuard<'_, WriterState>> {
         let mut state = self.lock();
         while self.unanswered.load(Ordering::Acquire) > max_unanswered && !state.closed {
@@ -79,8 +83,8 @@ impl ReplyWriter {
         if state.closed { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(state) }
     }
 
-    /// Adds the reply to request `number`. Returns `true` if the buffer has become non-empty, in which case the caller
-    /// must call [`ReplyWriter::write`] at the end of the iteration.
+    /// Adds the reply to request `number`. Returns `true` if the buffer has become non-empty. In that case, the raft
+    /// loop must call [`ReplyWriter::write`] at the end of its iteration.
     pub fn push(&self, number: u64, reply: Reply) -> bool {
         let mut state = self.lock();
         let was_empty = state.buffer.is_empty();
@@ -101,8 +105,8 @@ impl ReplyWriter {
         was_empty && !state.buffer.is_empty()
     }
 
-    /// Writes the buffered replies. Returns `false` if the socket was full, which blocks the caller briefly and leaves
-    /// the rest to a background thread.
+    /// Writes the buffered replies. If the socket is full, blocks for up to [`LOOP_WRITE_TIMEOUT`], leaves the
+    /// remaining bytes to a background thread, and returns `false`.
     pub fn write(self: &Arc<ReplyWriter>) -> bool {
         let mut state = self.lock();
         if state.writing_in_background || state.closed || state.buffer.is_empty() {
@@ -173,7 +177,10 @@ impl ReplyWriter {
     }
 }
 
-/// Writes the replies of one iteration. After the first full socket, another thread serves the remaining writers.
+/// Writes the buffered replies of several connections.
+///
+/// Each full socket blocks the caller briefly, and many of them would stall the raft loop. After the first full socket,
+/// the remaining writers are therefore passed to a new thread.
 pub fn write_all(writers: &[Arc<ReplyWriter>]) {
     for (next, writer) in (1..).zip(writers) {
         if !writer.write() && next < writers.len() {
@@ -240,7 +247,7 @@ mod tests {
         Ok(())
     }
 
-    /// After a full socket, another thread takes over, so every other client still gets its reply.
+    /// Clients 0 and 2 never read their long replies. Clients 1 and 3 must still get theirs.
     #[test]
     fn slow_clients_do_not_delay_other_replies() -> io::Result<()> {
         let clients: Vec<_> = (0..4).map(|_| pair()).collect::<io::Result<_>>()?;

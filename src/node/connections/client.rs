@@ -1,8 +1,11 @@
 //! Serves a client connection: forwards its requests to the raft loop and returns the replies in order.
 //!
-//! Write requests are pipelined. The raft loop sends their replies itself while this thread reads the next line, so
-//! writes that arrive during a sync form one batch. Any other request first waits for the replies to earlier writes,
-//! because it may depend on them. Its reply may be a long page, and is sent by this thread.
+//! Write requests are pipelined. The raft loop sends their replies itself while this thread reads the next line, so the
+//! writes that arrive during one disk sync can share the next sync. Any other request first waits for the replies to
+//! earlier writes, because it may depend on them. This thread sends the reply to such a request.
+//!
+//! A [`Reply`] consists of one or more protocol lines, each of which is an [`Answer`]. A *page* is a reply to a read,
+//! which can be large. A client needs a [`Permit`] for it, which limits the number of pages in memory.
 //!
 //! On malformed input, the client gets one `error` line that states what was expected, and the connection is closed.
 
@@ -43,7 +46,8 @@ impl<'a> Client<'a> {
         Client { conn, writer, reply_channel: ReplyChannel::new(), text: String::new(), permit: None }
     }
 
-    /// Serves the client until the connection closes.
+    /// Serves the client until the connection closes. Then drains the input (`linger`), so that closing the socket does
+    /// not reset the connection and lose the last reply.
     pub fn serve(mut self, reader: &mut LineReader<DeadlineReader>) {
         while self.handle_next_line(reader).is_ok() {}
         let _ = self.writer.wait_until_flushed();
@@ -62,8 +66,8 @@ impl<'a> Client<'a> {
             Err(cut @ LineError::Cut) => cut.to_string(),
             Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
         };
-        // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway, but reject a change: a
-        // truncated line could have a different meaning.
+        // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway. Reject a request that
+        // changes state, because the line may be truncated and then have a different meaning.
         let is_read_only = |line: &&str| {
             ["help", timers::REQUEST].contains(line) || Request::decode(line).is_ok_and(|request| !request.is_change())
         };
@@ -113,7 +117,7 @@ impl<'a> Client<'a> {
         let result = self.reply(&mut reply);
         self.permit = None;
         if let Reply::FaultAck(written) = reply {
-            // The raft loop may have timed out already.
+            // The raft loop waits for this signal before it pauses or crashes the node, but may have timed out already.
             let _ = written.send(());
         }
         result
@@ -143,7 +147,7 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    /// Writes the buffered part of a reply that was started at `since`. Fails if the client stops reading, or reads a
+    /// Writes the buffered part of a reply that was started at `started`. Fails if the client stops reading, or reads a
     /// page too slowly while others are waiting for a permit.
     fn flush(&mut self, since: Instant) -> io::Result<()> {
         write_with_retry(&self.conn.stream, &self.text, |stalled| {
@@ -154,7 +158,8 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    /// Streams log lines until the watcher disconnects or falls too far behind.
+    /// Streams the node's log output until the client disconnects or falls too far behind. `with_history` starts with
+    /// recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each line.
     fn watch(&mut self, past: bool, marks: bool) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
         let node = &self.conn.node;

@@ -1,8 +1,9 @@
-//! The thread that serves one inbound connection. A connection that starts with `hello` is from a peer, and any other
-//! is from a client.
+//! The thread that serves one inbound connection. A peer starts with a *hello*, the handshake line with its node ID and
+//! the ID of its disk (its data directory). Any other connection is from a client.
 //!
-//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the sender gets
-//! one `error` line that states what was expected, and the connection is closed.
+//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the remote end
+//! gets one `error` line that states what was expected. Then the remaining input is drained (`linger`), so that the
+//! line is not lost in a TCP reset, and the connection is closed.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
@@ -27,8 +28,11 @@ use crate::wire::linger::linger;
 use crate::wire::peer::{arriving_term, decode, decode_hello};
 use crate::wire::slots::Slot;
 
-/// Serves a connection until it closes. If `slot` is `None`, all client slots are taken and only a peer is accepted.
-/// `client_counter` is dropped after a peer's handshake, because peers do not count against the client limit.
+/// Serves a connection until it closes.
+///
+/// `slot` is the connection's place among the limited number of clients. If it is `None`, the limit is reached and only
+/// a peer is accepted. The listener counts the clones of `client_counter` to enforce its limit. This clone is dropped
+/// after a peer's handshake, because peers do not count.
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     let (node, stream) = (&conn.node, &conn.stream);
     let peers_only = slot.is_none();
@@ -39,6 +43,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     let unanswered = slot.as_ref().map(|slot| slot.unanswered.clone()).unwrap_or_default();
     let mut reader =
         LineReader::within(DeadlineReader::new(stream, slot), MAX_REQUEST_BYTES, &conn.budgets.line_memory);
+    // Buffer the first line, which identifies the protocol.
     while let Ok(false) = reader.advance() {}
     if http::begins(reader.buffered())
         && let Some(slot) = reader.stream().take_slot()
@@ -53,6 +58,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
             Ok(Some(hello)) => {
                 drop(client_counter);
                 reader.stream().switch_to_peer();
+                // Peers may send longer lines than clients.
                 reader.trust();
                 serve_peer(conn, &mut reader, hello);
             }
@@ -122,7 +128,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
     }
     let mut last_reported = Instant::now();
     let error = loop {
-        // While a long message arrives over a slow link, tell the raft loop that the sender is alive.
+        // While a long message arrives over a slow link, tell the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
             node.gate.wait_if_paused();
             if last_reported.elapsed() >= ARRIVING_INTERVAL
@@ -146,8 +152,8 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
         }
         link.record_received();
         let input = if line.starts_with("hello ") {
-            // The peer resends its hello when it learns its cluster ID or is readmitted. Forward it now, because a
-            // follower may send nothing else for a long time.
+            // The peer resends its hello when it learns its cluster ID, or is readmitted after losing its disk. Forward
+            // the new hello at once, because a follower may send nothing else for a long time.
             match decode_hello(line) {
                 Ok(new_hello) if (new_hello.node, new_hello.disk.id) == (hello.node, hello.disk.id) => {
                     hello = new_hello;
@@ -174,8 +180,8 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
     }
 }
 
-/// Rejects one of two processes that run as the same node. Only the operator knows which one is legitimate, so the
-/// error names both. It is logged and sent on `stream`.
+/// Rejects one of two processes that run as the same node, by sending an error on `stream` and closing it. The error is
+/// also logged. It gives the addresses of both processes, because only the operator knows which one is legitimate.
 fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
     let (node, disk) = (hello.node, hello.disk.id);
     let other = stream.peer_addr().map_or("an unknown address".to_owned(), |address| address.to_string());

@@ -1,4 +1,7 @@
 //! Enforces a deadline on each line read from an inbound connection.
+//!
+//! A client connection holds a [`Slot`], which is one of a limited number of places for clients. When all are taken, a
+//! new connection evicts an idle one. A connection that gets no slot is served only if it comes from a peer.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
@@ -16,11 +19,12 @@ pub struct DeadlineReader<'a> {
     line_timeout: Duration,
     /// Deadline for the current line, or `None` between lines.
     deadline: Option<Instant>,
+    /// Whether the socket currently has a read timeout.
     timeout_set: bool,
 }
 
 impl<'a> DeadlineReader<'a> {
-    /// Creates a reader. Without a slot, the first line must arrive within [`HELLO_TIMEOUT`].
+    /// Creates a reader. Without a slot, the first line must be a peer's handshake and arrive within [`HELLO_TIMEOUT`].
     pub fn new(stream: &'a TcpStream, slot: Option<Slot>) -> DeadlineReader<'a> {
         let deadline = slot.is_none().then(|| Instant::now() + HELLO_TIMEOUT);
         DeadlineReader { stream, slot, line_timeout: LINE_TIMEOUT, deadline, timeout_set: false }
@@ -52,6 +56,7 @@ impl Read for DeadlineReader<'_> {
         let idle_slot = self.slot.as_ref().filter(|_| remaining.is_none());
         idle_slot.inspect(|slot| slot.mark_idle());
         let count = (&mut &*self.stream).read(buffer)?;
+        // `mark_busy` fails if the connection was evicted during the read.
         if idle_slot.is_some_and(|slot| !slot.mark_busy()) {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }

@@ -1,4 +1,6 @@
 //! The state of an inbound connection, and the resource budgets shared by all clients.
+//!
+//! A [`Reply`] is the complete response to a request. It consists of one or more protocol lines, each an [`Answer`].
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -18,16 +20,17 @@ use crate::text::unpoisoned;
 use crate::wire::client::{Answer, ErrorCode, Request};
 use crate::wire::lines::Budget;
 
-/// The error message for a client when all slots are taken.
+/// The error message for a client that is refused because the connection limit is reached.
 pub const NO_SLOT_MESSAGE: &str = "too many active client connections";
 
 /// Resource budgets shared by all clients.
 pub struct ClientBudgets {
     /// Memory for reading long lines.
     pub line_memory: Arc<Budget>,
-    /// Permits for local reads. They are separate so that reads waiting for a majority cannot block them.
+    /// Limits the replies (pages) in flight for reads of this node's local state. These reads have their own permits,
+    /// so that reads waiting for a majority cannot block them.
     pub local_pages: Arc<Permits>,
-    /// Permits for reads that a majority must confirm.
+    /// Limits the replies in flight for reads that a majority must confirm.
     pub confirmed_pages: Arc<Permits>,
 }
 
@@ -65,7 +68,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Sends a request to the raft loop and waits for the reply.
+    /// Sends a request to the raft loop and waits for the reply. Requests for the node's status, its disk sync, its
+    /// faults or a new client session ID get a reply even while the loop is blocked in a slow disk sync.
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
             Request::Disk => {
@@ -84,7 +88,8 @@ impl Connection {
         result
     }
 
-    /// Like `call`, but replies from the saved status if the raft loop is blocked in a slow sync.
+    /// Sends a request to the raft loop and waits for the reply. If the loop is blocked in a disk sync for longer than
+    /// [`SYNC_PATIENCE`], builds the reply without it.
     fn call_unless_syncing(&self, request: &Request) -> io::Result<Reply> {
         if let Some(reply) = self.reply_during_sync(request) {
             return Ok(reply);
@@ -118,7 +123,8 @@ impl Connection {
         self.node.inbox.push(Incoming::ClientError { dedup_key: self.dedup_key(&text), text });
     }
 
-    /// Returns `text` without the remote address, which changes with each connection attempt.
+    /// Returns the key under which repeats of the error `text` are counted. The key omits the remote address, whose
+    /// port changes with each connection attempt.
     pub fn dedup_key(&self, text: &str) -> String {
         text.replace(&self.address.to_string(), "")
     }
@@ -132,7 +138,7 @@ impl Connection {
     /// Refuses the connection for lack of capacity, and logs the reason.
     pub fn refuse(&self, reason: &str) {
         self.write_error(ErrorCode::TooManyConnections, &format!("{reason}; try again later, or use another node"));
-        // The listener must not block.
+        // The listener thread calls this and must not block, so skip the log line if the inbox is full.
         self.node.inbox.try_push(Incoming::ClientError {
             dedup_key: reason.to_string(),
             text: format!("refused connections: {reason}"),

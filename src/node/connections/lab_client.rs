@@ -1,7 +1,8 @@
 //! Serves the two XML-RPC methods used by the lab's Python client.
 //!
-//! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. Python resends a call if
-//! the connection closes without a response, so every call that reaches the raft loop gets one.
+//! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. If the connection closes
+//! without a response, Python resends the call, which could append the string twice. Every call that reaches the raft
+//! loop therefore gets a response.
 
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{self, MethodCall, Value};
@@ -18,7 +19,8 @@ use crate::wire::slots::Slot;
 const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open the address that \
  `docker compose up` or `client cluster` prints";
 
-/// Serves an HTTP connection. `prefix` holds the bytes already read from it.
+/// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
+/// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
     // An error means that the client has disconnected.
     let _ = server::talk(&conn.stream, prefix, &LabClient(conn), slot);
@@ -41,6 +43,7 @@ impl Drop for MemoryReservation<'_> {
 impl<'a> Service for LabClient<'a> {
     type Admitted = MemoryReservation<'a>;
 
+    /// Checks the request headers, and reserves memory for the body before it is read.
     fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
         let refuse = |refusal| self.refuse(&refusal);
         let members = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
@@ -57,6 +60,7 @@ impl<'a> Service for LabClient<'a> {
         Ok(MemoryReservation { budget, bytes })
     }
 
+    /// Executes the XML-RPC call in `body`.
     fn answer(&self, _: &Head, body: Vec<u8>, reservation: MemoryReservation<'a>) -> Response {
         self.0.node.gate.wait_if_paused();
         let request = MethodCall::read(&body).and_then(request);
@@ -93,6 +97,7 @@ impl LabClient<'_> {
     }
 }
 
+/// Converts an XML-RPC call to the equivalent request of the line protocol.
 fn request(call: MethodCall) -> Result<Request, String> {
     match (&*call.method, &*call.params) {
         ("is_leader", []) => Ok(Request::Status),

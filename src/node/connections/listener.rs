@@ -1,4 +1,8 @@
 //! The listener thread, which accepts connections, enforces the connection limit and spawns a thread for each.
+//!
+//! Each client connection holds one of a limited number of *slots*. When all are taken, a new connection evicts the one
+//! that has been idle longest. If none is idle, up to [`PEER_SLOTS`] more connections are accepted without a slot, but
+//! are served only if they come from a peer.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -54,7 +58,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
         let slot = slots.take(&conn.stream);
         let is_full = || Arc::strong_count(&client_counter) > slots.most() + PEER_SLOTS;
         if slot.is_some() && is_full() {
-            // Idle connections have been evicted. Give their threads time to exit.
+            // The threads of evicted connections still count towards the limit. Give them time to exit.
             thread::sleep(EVICTION_DELAY);
         }
         if is_full() {
@@ -66,7 +70,8 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
         if let Err(reason) =
             threads::spawn(&name, CONNECTION_STACK, move || connection::serve(&thread_conn, slot, client_counter))
         {
-            // Evict an idle client, so that peers can still get a thread.
+            // No thread could be started. Refuse this connection, and evict an idle client so that a peer can get a
+            // thread later.
             refuse_quickly(&conn, &reason);
             slots.make_room();
             thread::sleep(ACCEPT_RETRY_DELAY);
@@ -74,7 +79,8 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
     }
 }
 
-/// Refuses a connection with a short write timeout, because the listener must not block. The error may be truncated.
+/// Refuses a connection with a short write timeout, because the listener must not block. The client may therefore
+/// receive only part of the error line.
 fn refuse_quickly(conn: &Connection, reason: &str) {
     if conn.stream.set_write_timeout(Some(Duration::from_millis(10))).is_ok() {
         conn.refuse(reason);

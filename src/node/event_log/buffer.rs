@@ -1,7 +1,7 @@
-//! The buffer of log output, shared by standard output and all watchers.
+//! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
 //!
-//! Each reader has a position, in bytes since startup. The buffer retains all unread lines, and the last
-//! [`HISTORY_BYTES`] for new watchers.
+//! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the last
+//! [`HISTORY_BYTES`] as *history*, which a new watcher may request.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -53,7 +53,7 @@ impl LineBuffer {
     }
 
     /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns whether the reader has reached the
-    /// end, or `None` if it was removed.
+    /// end of the buffer, or `None` if the reader has been removed.
     pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
         let from = (self.positions.get(&reader)? - self.start) as usize;
         let to = self.next_line(from + max_bytes);

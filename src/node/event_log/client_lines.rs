@@ -1,5 +1,5 @@
-//! Rate-limits CLIENT lines to keep the log output readable. A repeated line is logged once, and later with a count.
-//! Lines beyond the limit per second are counted and summarized in one line.
+//! Rate-limits the log lines about clients (event type CLIENT), to keep the log output readable. A repeated line is
+//! logged once, and later with a count. Lines beyond the limit per second are counted and summarized in one line.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use crate::event::repeats::Complaints;
 use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLineLimiter {
+    /// Suppresses and counts repeats of the same line.
     repeats: Complaints,
     /// Start of the current one-second window.
     window_start: Duration,
@@ -21,6 +22,7 @@ impl ClientLineLimiter {
 
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.
     pub fn filter(&mut self, now: Duration, dedup_key: &str, text: &str) -> Option<String> {
+        // A window with too many lines stays open until `due_summaries` has reported their number.
         if self.lines <= CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
             (self.window_start, self.lines) = (now, 0);
         }

@@ -12,7 +12,8 @@ const KILLED_EXIT_CODE: i32 = 137;
 /// Environment variable that tells a restarted process how many milliseconds to sleep before it starts up.
 const RESTART_DELAY_VAR: &str = "RAFT_LAB_BACK_AFTER_MS";
 
-/// Exits the process. If `restart_after` is set, runs `restart_command` in its place, which starts up after that delay.
+/// Exits the process. If `restart_after` is set, replaces the process with `restart_command` instead. The new process
+/// sleeps for that long before it starts the node.
 pub fn crash(restart_command: fn() -> Command, restart_after: Option<Duration>) -> ! {
     match restart_after {
         None => exit(KILLED_EXIT_CODE),

@@ -1,15 +1,16 @@
-//! Detects two processes that run as the same node, using copies of one data directory. Their hellos are identical, but
-//! they keep replacing each other's connection.
+//! Detects two processes that run as the same node, using copies of one data directory. Their handshakes are identical,
+//! so the only symptom is that each process keeps replacing the other's connection to this node.
 
 use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Consecutive replacements of open connections that indicate a duplicate. After a network partition, a single process
-/// may replace its own connection.
+/// Number of consecutive replacements of a still open connection that indicates a second process. One is not enough,
+/// because after a network partition a single process may replace its own connection.
 const REPLACEMENT_THRESHOLD: u32 = 3;
-/// Replacing a connection of at least this age does not count. If close notifications are lost, a single process also
-/// appears to replace open connections, but it keeps each one at least this long.
+/// Replacing a connection of at least this age does not count. A single process also appears to replace open
+/// connections if its FIN packets are lost. Unlike two competing processes, it keeps each connection at least this
+/// long.
 const STABLE_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -18,13 +19,16 @@ pub struct DuplicatePeers {
 }
 
 impl DuplicatePeers {
-    /// Records that `old`, opened `age` ago, is being replaced. Returns whether it belongs to a second process.
+    /// Records that the connection `old`, opened `age` ago, is being replaced. Returns whether `old` and its
+    /// replacement belong to different processes.
     pub fn detect(&mut self, old: &TcpStream, age: Duration) -> bool {
-        // A single process closes its connection before it opens the next, so check whether `old` is still open. It is
-        // about to be closed, so making it non-blocking does no harm to its reader.
+        // A single process closes its connection before it opens the next, so check whether `old` is still open. Making
+        // `old` non-blocking also affects the thread that reads it. That is harmless, because the caller closes `old`
+        // next.
         let peeked = old.set_nonblocking(true).and_then(|()| old.peek(&mut [0]));
         match peeked {
             Err(error) if error.kind() == ErrorKind::WouldBlock && age < STABLE_AGE => self.replacements += 1,
+            // Unread data hides whether the connection is still open, so leave the count unchanged.
             Ok(1..) if age < STABLE_AGE => {}
             _ => self.replacements = 0,
         }
