@@ -109,7 +109,7 @@ mod tests {
         ] {
             assert_eq!(with_host(host), Some(421), "{host}");
         }
-        assert_eq!(status("GET / HTTP/1.0\r\n\r\n".to_string()), None, "no browser speaks it");
+        assert_eq!(status("GET / HTTP/1.0\r\n\r\n".to_string()), None, "no browser uses HTTP/1.0");
         assert_eq!(status("GET http://evil.example/ HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string()), Some(421));
     }
 }

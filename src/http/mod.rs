@@ -437,7 +437,7 @@ impl<S: ByteSource> RequestReader<S> {
         }
     }
 
-    fn body(&mut self, framing: Framing) -> Result<Vec<u8>, ReadError> {
+    fn read_body(&mut self, framing: Framing) -> Result<Vec<u8>, ReadError> {
         let deadline = Instant::now() + BODY_TIMEOUT;
         match framing {
             Framing::Length(length) => self.read_exact(length, deadline),
@@ -464,7 +464,7 @@ impl<S: ByteSource> RequestReader<S> {
         let mut body = Vec::new();
         let mut overhead = 0;
         loop {
-            let line = self.line(deadline, &mut overhead)?;
+            let line = self.read_chunk_line(deadline, &mut overhead)?;
             let size = parse_chunk_size(&line)?;
             if size == 0 {
                 break;
@@ -478,7 +478,7 @@ impl<S: ByteSource> RequestReader<S> {
             }
         }
         loop {
-            let line = self.line(deadline, &mut overhead)?;
+            let line = self.read_chunk_line(deadline, &mut overhead)?;
             if line.is_empty() {
                 return Ok(body);
             }
@@ -487,7 +487,7 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
-    fn line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
+    fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
             let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
             let end = end.unwrap_or(self.bytes.len());

@@ -81,10 +81,10 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
     }
     let head = input.read_head()?;
     let disconnected = |_| ReadError::Disconnected;
-    let (admitted, has_body) = (service.admit(&head), head.longest_body() > 0);
+    let (admission, has_body) = (service.admit(&head), head.longest_body() > 0);
     // The body of a rejected request stays unread, so the connection cannot be used for another request.
-    let mut close = head.wants_close() || (admitted.is_err() && has_body);
-    let mut response = match admitted {
+    let mut close = head.wants_close() || (admission.is_err() && has_body);
+    let mut response = match admission {
         Err(response) => response,
         Ok(guard) => {
             // The client waits for this line before it sends the body (RFC 9110 §10.1.1).
@@ -92,7 +92,7 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
                 write_with_timeout(input.source, b"HTTP/1.1 100 Continue\r\n\r\n", RESPONSE_TIMEOUT)
                     .map_err(disconnected)?;
             }
-            service.answer(&head, input.body(head.framing)?, guard)
+            service.answer(&head, input.read_body(head.framing)?, guard)
         }
     };
     close |= response.stream.is_some();
@@ -100,12 +100,12 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
         response = response.with("Connection", "keep-alive");
     }
     let bytes = response.encode(head.method == "HEAD", close);
-    let stream = response.stream.take().filter(|_| head.method != "HEAD");
+    let write_body = response.stream.take().filter(|_| head.method != "HEAD");
     // Avoid keeping two copies of a large body while a slow client reads it.
     drop(response);
     write_with_timeout(input.source, &bytes, RESPONSE_TIMEOUT).map_err(disconnected)?;
-    if let Some(stream) = stream {
-        stream(&mut |chunk| write_with_timeout(input.source, chunk, RESPONSE_TIMEOUT)).map_err(disconnected)?;
+    if let Some(write_body) = write_body {
+        write_body(&mut |chunk| write_with_timeout(input.source, chunk, RESPONSE_TIMEOUT)).map_err(disconnected)?;
     }
     Ok(!close)
 }

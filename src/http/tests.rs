@@ -30,11 +30,11 @@ fn read_all(bytes: &[u8], chunk_len: usize) -> (Vec<(Head, Vec<u8>)>, Option<Htt
     let mut input = RequestReader::new(ChunkedSource { rest: bytes, chunk_len }, Vec::new());
     let mut requests = Vec::new();
     loop {
-        let request = input.read_head().and_then(|head| Ok((input.body(head.framing)?, head)));
+        let request = input.read_head().and_then(|head| Ok((input.read_body(head.framing)?, head)));
         match request {
             Ok((body, head)) => requests.push((head, body)),
             Err(ReadError::Disconnected) => return (requests, None),
-            Err(ReadError::Rejected(refusal)) => return (requests, Some(refusal)),
+            Err(ReadError::Rejected(error)) => return (requests, Some(error)),
         }
     }
 }
@@ -45,14 +45,14 @@ fn preview(bytes: &[u8]) -> String {
 
 /// Returns the status and reason with which `bytes` is rejected. Checks that they do not depend on the read size.
 #[track_caller]
-fn refusal(bytes: &[u8]) -> (u16, String) {
-    let (requests, refusal) = read_all(bytes, 8 * 1024);
-    assert!(requests.is_empty(), "{requests:?} was taken from {}", preview(bytes));
+fn rejection(bytes: &[u8]) -> (u16, String) {
+    let (requests, error) = read_all(bytes, 8 * 1024);
+    assert!(requests.is_empty(), "{requests:?} was parsed from {}", preview(bytes));
     for chunk_len in [1, 2, 7, 100] {
-        assert_eq!(read_all(bytes, chunk_len).1, refusal, "in pieces of {chunk_len}: {}", preview(bytes));
+        assert_eq!(read_all(bytes, chunk_len).1, error, "in chunks of {chunk_len}: {}", preview(bytes));
     }
-    let Some(refusal) = refusal else { panic!("not refused: {}", preview(bytes)) };
-    (refusal.status, refusal.why)
+    let Some(error) = error else { panic!("not rejected: {}", preview(bytes)) };
+    (error.status, error.why)
 }
 
 #[test]
@@ -60,8 +60,8 @@ fn parsing_is_independent_of_read_size() {
     let bytes = b"\r\nPOST /keys/a%20b?x=1&y HTTP/1.1\r\nHost: localhost:8080\r\nCONTENT-type:\t application/json \r\n\
         Content-Length: 4\r\nX-Other: a\xffb\r\nx-other:c\r\n\r\n{\r\n}GET /keys HTTP/1.0\r\nhost: h\r\n\r\n";
     for chunk_len in [1, 2, 3, 50, 1000] {
-        let (requests, refusal) = read_all(bytes, chunk_len);
-        assert_eq!(refusal, None);
+        let (requests, error) = read_all(bytes, chunk_len);
+        assert_eq!(error, None);
         let [(post, body), (get, empty_body)] = &requests[..] else { panic!("{requests:?}") };
         assert_eq!((post.method.as_str(), post.path.as_str()), ("POST", "/keys/a%20b"));
         assert_eq!((post.query.as_deref(), post.host.as_str()), (Some("x=1&y"), "localhost:8080"));
@@ -80,9 +80,9 @@ fn a_chunked_body_is_reassembled() {
     let head = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: Chunked\r\n\r\n";
     let bytes = format!("{head}3\r\nabc\r\nA;x=\"y\"\r\n0123456789\r\n0\r\nTrailer: t\r\n\r\n{head}0\r\n\r\n");
     for chunk_len in [1, 2, 3, 50, 1000] {
-        let (requests, refusal) = read_all(bytes.as_bytes(), chunk_len);
+        let (requests, error) = read_all(bytes.as_bytes(), chunk_len);
         let bodies: Vec<_> = requests.iter().map(|(_, body)| String::from_utf8_lossy(body)).collect();
-        assert_eq!((bodies, refusal), (vec!["abc0123456789".into(), "".into()], None));
+        assert_eq!((bodies, error), (vec!["abc0123456789".into(), "".into()], None));
     }
     for malformed in [
         "3\r\nabcd\r\n0\r\n\r\n",
@@ -102,21 +102,21 @@ fn a_chunked_body_is_reassembled() {
         "0\r\nno field\r\n\r\n",
         "0\r\n folded: x\r\n\r\n",
     ] {
-        assert_eq!(refusal(format!("{head}{malformed}").as_bytes()).0, 400, "{malformed:?}");
+        assert_eq!(rejection(format!("{head}{malformed}").as_bytes()).0, 400, "{malformed:?}");
     }
     let long_line = format!("{head}3;{}", "x".repeat(1000));
-    assert_eq!(refusal(long_line.as_bytes()).0, 400);
+    assert_eq!(rejection(long_line.as_bytes()).0, 400);
     let many_trailers = format!("{head}0\r\n{}", "a: b\r\n".repeat(MAX_CHUNK_OVERHEAD));
-    assert_eq!(refusal(many_trailers.as_bytes()).0, 400);
-    let too_much = format!("{head}{}", format!("{:x}\r\n{}\r\n", 65536, "x".repeat(65536)).repeat(17));
-    assert_eq!(refusal(too_much.as_bytes()).0, 413);
-    assert_eq!(refusal(format!("{head}7fffffff\r\n").as_bytes()).0, 413);
+    assert_eq!(rejection(many_trailers.as_bytes()).0, 400);
+    let oversized = format!("{head}{}", format!("{:x}\r\n{}\r\n", 65536, "x".repeat(65536)).repeat(17));
+    assert_eq!(rejection(oversized.as_bytes()).0, 413);
+    assert_eq!(rejection(format!("{head}7fffffff\r\n").as_bytes()).0, 413);
 }
 
 #[test]
 fn ambiguous_requests_are_rejected() {
     let post = |fields: &str| format!("POST / HTTP/1.1\r\nHost: h\r\n{fields}\r\n\r\n");
-    for (request, status, word) in [
+    for (request, status, expected) in [
         (post("Content-Length: 3\r\nTransfer-Encoding: chunked"), 400, "both"),
         (post("Transfer-Encoding: chunked\r\nContent-Length: 3"), 400, "both"),
         (post("Content-Length: 3\r\nContent-Length: 3"), 400, "duplicate header content-length"),
@@ -165,31 +165,31 @@ fn ambiguous_requests_are_rejected() {
         ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_string(), 505, "HTTP/2.0"),
         ("append \"x\"\r\n\r\n".to_string(), 400, "request line"),
     ] {
-        let (got, reason) = refusal(request.as_bytes());
-        assert_eq!(got, status, "{request:?}: {reason}");
-        assert!(reason.contains(word), "{request:?}: {reason}");
+        let (actual, reason) = rejection(request.as_bytes());
+        assert_eq!(actual, status, "{request:?}: {reason}");
+        assert!(reason.contains(expected), "{request:?}: {reason}");
     }
-    let ctrl = b"GET /\x80 HTTP/1.1\r\nHost: h\r\n\r\n";
-    assert_eq!(refusal(ctrl).0, 400);
+    let non_ascii = b"GET /\x80 HTTP/1.1\r\nHost: h\r\n\r\n";
+    assert_eq!(rejection(non_ascii).0, 400);
 }
 
 #[test]
 fn size_limits_are_exact() {
     let line = |len: usize| format!("GET /{} HTTP/1.1\r\n", "a".repeat(len - "GET / HTTP/1.1".len()));
-    let accepted = |request: &str| read_all(request.as_bytes(), 1000).0.len();
-    assert_eq!(accepted(&format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE))), 1);
-    assert_eq!(refusal(format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE + 1)).as_bytes()).0, 414);
-    assert_eq!(refusal("x".repeat(MAX_REQUEST_LINE + 1).as_bytes()).0, 414);
+    let count_accepted = |request: &str| read_all(request.as_bytes(), 1000).0.len();
+    assert_eq!(count_accepted(&format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE))), 1);
+    assert_eq!(rejection(format!("{}Host: h\r\n\r\n", line(MAX_REQUEST_LINE + 1)).as_bytes()).0, 414);
+    assert_eq!(rejection("x".repeat(MAX_REQUEST_LINE + 1).as_bytes()).0, 414);
     let start = "GET / HTTP/1.1\r\nHost: h\r\nX: ";
-    let filled = |len: usize| format!("{start}{}\r\n\r\n", "x".repeat(len - start.len() - 4));
-    assert_eq!(accepted(&filled(MAX_HEAD)), 1);
-    assert_eq!(refusal(filled(MAX_HEAD + 1).as_bytes()).0, 431);
+    let padded_head = |len: usize| format!("{start}{}\r\n\r\n", "x".repeat(len - start.len() - 4));
+    assert_eq!(count_accepted(&padded_head(MAX_HEAD)), 1);
+    assert_eq!(rejection(padded_head(MAX_HEAD + 1).as_bytes()).0, 431);
     let fields = |count: usize| format!("GET / HTTP/1.1\r\nHost: h\r\n{}\r\n", "a: b\r\n".repeat(count - 1));
-    assert_eq!(accepted(&fields(MAX_FIELDS)), 1);
-    assert_eq!(refusal(fields(MAX_FIELDS + 1).as_bytes()).0, 431);
+    assert_eq!(count_accepted(&fields(MAX_FIELDS)), 1);
+    assert_eq!(rejection(fields(MAX_FIELDS + 1).as_bytes()).0, 431);
     let body = |len: usize| format!("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: {len}\r\n\r\n{}", "x".repeat(len));
-    assert_eq!(accepted(&body(MAX_BODY)), 1);
-    assert_eq!(refusal(body(MAX_BODY + 1).as_bytes()).0, 413);
+    assert_eq!(count_accepted(&body(MAX_BODY)), 1);
+    assert_eq!(rejection(body(MAX_BODY + 1).as_bytes()).0, 413);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn random_input_does_not_panic() {
     let get = "GET http://h/keys?a=b HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\n\r\n";
     let seeds = [post, chunked, get];
     let mut random = Random::from_seed(9112);
-    let (mut accepted, mut refused) = (0, 0);
+    let (mut accepted, mut rejected) = (0, 0);
     for round in 0..20_000_usize {
         let mut bytes: Vec<u8> = if round % 10 == 0 {
             (0..random.below(200)).map(|_| random.next_u64() as u8).collect()
@@ -221,11 +221,11 @@ fn random_input_does_not_panic() {
         // The result must not depend on the read size.
         assert_eq!(read_all(&bytes, 1 + random.below(20) as usize), unsplit, "{}", String::from_utf8_lossy(&bytes));
         accepted += unsplit.0.len();
-        refused += usize::from(unsplit.1.is_some());
+        rejected += usize::from(unsplit.1.is_some());
     }
     assert!(
-        accepted > 1000 && refused > 1000,
-        "{accepted} taken, {refused} refused: the seeds are too wrong or too right"
+        accepted > 1000 && rejected > 1000,
+        "{accepted} accepted, {rejected} rejected: both outcomes should be common"
     );
 }
 
@@ -255,8 +255,8 @@ impl Service for Echo {
         }
     }
 
-    fn refuse(&self, refusal: &HttpError) -> Response {
-        Response::new(refusal.status, refusal.why.clone()).with("X-Evil", "a\r\nb: c")
+    fn refuse(&self, error: &HttpError) -> Response {
+        Response::new(error.status, error.why.clone()).with("X-Evil", "a\r\nb: c")
     }
 }
 
@@ -283,57 +283,57 @@ fn connect(server: &Server, bytes: &str) -> TcpStream {
 }
 
 /// Reads until the server closes the connection.
-fn rest(mut stream: TcpStream) -> String {
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+fn read_to_end(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 fn send_request(server: &Server, bytes: &str) -> String {
-    rest(connect(server, bytes))
+    read_to_end(connect(server, bytes))
 }
 
 fn read_until(stream: &mut TcpStream, end: &str) {
-    let mut read = Vec::new();
-    while !read.ends_with(end.as_bytes()) {
+    let mut received = Vec::new();
+    while !received.ends_with(end.as_bytes()) {
         let mut byte = [0];
         stream.read_exact(&mut byte).unwrap();
-        read.push(byte[0]);
+        received.push(byte[0]);
     }
 }
 
-fn statuses(answer: &str) -> Vec<&str> {
-    answer.split("HTTP/1.1 ").skip(1).map(|response| &response[..3]).collect()
+fn statuses(response: &str) -> Vec<&str> {
+    response.split("HTTP/1.1 ").skip(1).map(|part| &part[..3]).collect()
 }
 
 #[test]
 fn pipelined_requests_are_answered_in_order_on_one_connection() {
-    let answer = send_request(
+    let response = send_request(
         &server(),
         "GET /1 HTTP/1.1\r\nHost: h\r\n\r\nHEAD /2 HTTP/1.1\r\nHost: h\r\n\r\n\
          POST /nothing HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\nhi\
          POST /3 HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\nConnection: x, Close\r\n\r\n2\r\nho\r\n0\r\n\r\n\
          GET /4 HTTP/1.1\r\nHost: h\r\n\r\n",
     );
-    assert_eq!(statuses(&answer), ["200", "200", "204", "200"], "{answer}");
-    let parts: Vec<_> = answer.split("HTTP/1.1 ").collect();
-    assert!(parts[1].contains("Content-Length: 7\r\n") && parts[1].ends_with("\r\n\r\nGET /1 "), "{answer}");
-    assert!(parts[2].contains("Content-Length: 8\r\n") && parts[2].ends_with("\r\n\r\n"), "{answer}");
-    assert!(!parts[3].contains("Content-Length") && parts[3].ends_with("\r\n\r\n"), "{answer}");
-    assert!(parts[4].contains("Connection: close\r\n") && parts[4].ends_with("POST /3 ho"), "{answer}");
+    assert_eq!(statuses(&response), ["200", "200", "204", "200"], "{response}");
+    let parts: Vec<_> = response.split("HTTP/1.1 ").collect();
+    assert!(parts[1].contains("Content-Length: 7\r\n") && parts[1].ends_with("\r\n\r\nGET /1 "), "{response}");
+    assert!(parts[2].contains("Content-Length: 8\r\n") && parts[2].ends_with("\r\n\r\n"), "{response}");
+    assert!(!parts[3].contains("Content-Length") && parts[3].ends_with("\r\n\r\n"), "{response}");
+    assert!(parts[4].contains("Connection: close\r\n") && parts[4].ends_with("POST /3 ho"), "{response}");
 }
 
 #[test]
 fn an_invalid_request_closes_the_connection() {
     let smuggled = "POST /1 HTTP/1.1\r\nHost: h\r\nContent-Length: 35\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n\
                     GET /hidden HTTP/1.1\r\nHost: h\r\n\r\n";
-    let answer = send_request(&server(), smuggled);
-    assert_eq!(statuses(&answer), ["400"], "{answer}");
-    assert!(answer.contains("Connection: close\r\n"));
-    assert!(answer.contains("X-Evil: a  b: c\r\n"), "a field's value stays on its line: {answer}");
+    let response = send_request(&server(), smuggled);
+    assert_eq!(statuses(&response), ["400"], "{response}");
+    assert!(response.contains("Connection: close\r\n"));
+    assert!(response.contains("X-Evil: a  b: c\r\n"), "no header injection: {response}");
     let long = format!("POST /1 HTTP/1.1\r\nHost: h\r\nContent-Length: 2000000\r\n\r\n{}", "x".repeat(2_000_000));
-    let answer = send_request(&server(), &long);
-    assert_eq!(statuses(&answer), ["413"], "it can be read although more was sent: {answer}");
+    let response = send_request(&server(), &long);
+    assert_eq!(statuses(&response), ["413"], "the response survives the unread body: {response}");
 }
 
 #[test]
@@ -349,19 +349,19 @@ fn continue_is_sent_only_for_admitted_requests() {
     stream.read_exact(&mut interim).unwrap();
     assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"hi").unwrap();
-    let answer = rest(stream);
-    assert!(answer.ends_with("POST /1 hi"), "{answer}");
+    let response = read_to_end(stream);
+    assert!(response.ends_with("POST /1 hi"), "{response}");
     assert_eq!(statuses(&send_request(&server, &head("/admit"))), ["403"]);
     let other = "GET / HTTP/1.1\r\nHost: h\r\nExpect: 200-ok\r\n\r\n";
     assert_eq!(statuses(&send_request(&server, other)), ["417"]);
-    let refused = "GET /admit HTTP/1.1\r\nHost: h\r\n\r\nGET /2 HTTP/1.0\r\nHost: h\r\n\r\n";
-    assert_eq!(statuses(&send_request(&server, refused)), ["403", "200"], "without a body the connection goes on");
+    let pipelined = "GET /admit HTTP/1.1\r\nHost: h\r\n\r\nGET /2 HTTP/1.0\r\nHost: h\r\n\r\n";
+    assert_eq!(statuses(&send_request(&server, pipelined)), ["403", "200"], "no body, so the connection stays open");
 }
 
 fn wait_until(condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
-        assert!(Instant::now() < deadline, "it never comes to that");
+        assert!(Instant::now() < deadline, "timed out waiting for the condition");
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -380,9 +380,9 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
         stream.set_read_timeout(Some(Duration::from_millis(1))).unwrap();
         stream.read_to_end(&mut Vec::new()).is_ok()
     };
-    let open = idle.len();
+    let open_count = idle.len();
     idle.retain_mut(|stream| !is_closed(stream));
-    assert_eq!(idle.len(), open - 1);
+    assert_eq!(idle.len(), open_count - 1);
     wait_until(|| server.slots.taken() == MAX_CONNECTIONS - 1);
     // A connection in the middle of a request is not evicted.
     idle.push(TcpStream::connect(server.address).unwrap());
@@ -392,9 +392,9 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
         stream.write_all(head).unwrap();
         read_until(stream, "100 Continue\r\n\r\n");
     }
-    let answer = send_request(&server, "");
-    assert_eq!(statuses(&answer), ["503"], "{answer}");
-    assert!(answer.contains("Retry-After: 1\r\n"));
+    let response = send_request(&server, "");
+    assert_eq!(statuses(&response), ["503"], "{response}");
+    assert!(response.contains("Retry-After: 1\r\n"));
     drop(idle);
     wait_until(|| server.slots.taken() == 0);
     assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
@@ -404,13 +404,13 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
 #[test]
 fn a_streaming_connection_is_not_evicted() {
     let server = server();
-    let mut page = connect(&server, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
+    let mut stream = connect(&server, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
     wait_until(|| server.slots.taken() == 1);
-    read_until(&mut page, "\r\n\r\nbegun ");
+    read_until(&mut stream, "\r\n\r\nbegun ");
     let _idle: Vec<_> = (0..MAX_CONNECTIONS + 10).map(|_| TcpStream::connect(server.address).unwrap()).collect();
     wait_until(|| server.slots.taken() == MAX_CONNECTIONS);
     assert_eq!(statuses(&send_request(&server, "GET /end HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
-    assert_eq!(rest(page), "ended");
+    assert_eq!(read_to_end(stream), "ended");
 }
 
 /// Opens one connection per request, like ApacheBench or a student's web page. The clients outnumber the slots.
@@ -431,13 +431,13 @@ fn short_lived_connections_are_never_rejected() {
 
 #[test]
 fn http_10_supports_keep_alive_on_request() {
-    let once = send_request(&server(), "GET /1 HTTP/1.0\r\n\r\nGET /2 HTTP/1.0\r\n\r\n");
-    assert_eq!((statuses(&once), once.contains("Connection: close")), (vec!["200"], true), "{once}");
-    let kept = "GET /1 HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n";
-    let answer = send_request(&server(), &format!("{kept}{kept}GET /3 HTTP/1.0\r\n\r\n"));
-    assert_eq!(statuses(&answer), ["200", "200", "200"], "{answer}");
-    assert_eq!(answer.matches("Connection: keep-alive\r\n").count(), 2, "{answer}");
-    assert_eq!(statuses(&send_request(&server(), "GET /1 HTTP/1.1\r\n\r\n")), ["400"], "HTTP/1.1 has a Host");
+    let response = send_request(&server(), "GET /1 HTTP/1.0\r\n\r\nGET /2 HTTP/1.0\r\n\r\n");
+    assert_eq!((statuses(&response), response.contains("Connection: close")), (vec!["200"], true), "{response}");
+    let keep_alive = "GET /1 HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n";
+    let response = send_request(&server(), &format!("{keep_alive}{keep_alive}GET /3 HTTP/1.0\r\n\r\n"));
+    assert_eq!(statuses(&response), ["200", "200", "200"], "{response}");
+    assert_eq!(response.matches("Connection: keep-alive\r\n").count(), 2, "{response}");
+    assert_eq!(statuses(&send_request(&server(), "GET /1 HTTP/1.1\r\n\r\n")), ["400"], "HTTP/1.1 requires Host");
 }
 
 /// One deadline covers the whole head, so a client cannot extend it by trickling bytes.

@@ -55,7 +55,7 @@ impl Value {
     }
 
     fn encode(&self) -> String {
-        let typed = match self {
+        let element = match self {
             Value::Nil => "<nil/>".to_string(),
             Value::Bool(flag) => format!("<boolean>{}</boolean>", u8::from(*flag)),
             Value::Int(number) if i32::try_from(*number).is_ok() => format!("<int>{number}</int>"),
@@ -73,7 +73,7 @@ impl Value {
                 format!("<struct>{}</struct>", members.iter().map(member).collect::<String>())
             }
         };
-        format!("<value>{typed}</value>")
+        format!("<value>{element}</value>")
     }
 }
 
@@ -98,8 +98,8 @@ impl fmt::Display for Value {
     }
 }
 
-fn join_with_commas<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
-    items.iter().map(show).collect::<Vec<_>>().join(", ")
+fn join_with_commas<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
+    items.iter().map(format_item).collect::<Vec<_>>().join(", ")
 }
 
 /// Quotes a string like Python: in single quotes unless double quotes avoid an escape, with unprintable characters
@@ -108,11 +108,11 @@ fn repr(text: &str) -> String {
     let quote = if text.contains('\'') && !text.contains('"') { '"' } else { '\'' };
     let mut quoted = String::from(quote);
     for c in text.chars() {
-        let hidden = is_hidden(c) || (c.is_whitespace() && c != ' ');
+        let needs_escape = is_hidden(c) || (c.is_whitespace() && c != ' ');
         match u32::from(c) {
             _ if c == quote || "\\\n\r\t".contains(c) => quoted.extend(c.escape_default()),
-            code @ ..0x100 if hidden => quoted.push_str(&format!("\\x{code:02x}")),
-            code if hidden => quoted.push_str(&format!("\\u{code:04x}")),
+            code @ ..0x100 if needs_escape => quoted.push_str(&format!("\\x{code:02x}")),
+            code if needs_escape => quoted.push_str(&format!("\\u{code:04x}")),
             _ => quoted.push(c),
         }
     }
@@ -217,8 +217,8 @@ impl<'a> XmlReader<'a> {
     fn new(body: &'a [u8]) -> Result<XmlReader<'a>, String> {
         let text = str::from_utf8(body);
         let text = text.map_err(|error| format!("byte {} of the message is not UTF-8", error.valid_up_to()))?;
-        let declared = text.strip_prefix("<?xml").and_then(|rest| rest.split_once("?>"));
-        let (declaration, rest) = declared.unwrap_or(("", text));
+        let split = text.strip_prefix("<?xml").and_then(|rest| rest.split_once("?>"));
+        let (declaration, rest) = split.unwrap_or(("", text));
         let encoding = declaration.to_ascii_lowercase();
         // Pure ASCII is accepted with any declared encoding, since it is the same in all likely ones.
         if encoding.contains("encoding") && !encoding.contains("utf-8") && !text.is_ascii() {
@@ -261,13 +261,13 @@ impl<'a> XmlReader<'a> {
 
     fn params(&mut self) -> Result<Vec<Value>, String> {
         // A call without parameters may omit the element.
-        let open = self.consume("params");
+        let has_params = self.consume("params");
         let mut params = Vec::new();
         while self.consume("param") {
             params.push(self.value(0)?);
             self.expect("/param")?;
         }
-        if open {
+        if has_params {
             self.expect("/params")?;
         }
         Ok(params)
@@ -324,8 +324,8 @@ impl<'a> XmlReader<'a> {
     fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
         while self.self_closing.is_none() {
-            let (plain, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("unexpected end of the message")?);
-            text.push_str(plain);
+            let (chars, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("unexpected end of the message")?);
+            text.push_str(chars);
             self.rest = rest;
             if let Some(section) = rest.strip_prefix("<![CDATA[") {
                 let (inside, rest) = section.split_once("]]>").ok_or("unterminated CDATA section")?;
@@ -388,14 +388,14 @@ mod tests {
     }
 
     /// Returns the XML of a call. `params` is already XML.
-    fn call(method: &str, params: &str) -> String {
+    fn call_xml(method: &str, params: &str) -> String {
         format!("<?xml version='1.0'?>\n<methodCall>\n<methodName>{method}</methodName>\n{params}\n</methodCall>\n")
     }
 
     /// Parses `value` as the only parameter of a call.
-    fn read(value: &str) -> Result<Value, String> {
+    fn parse_value(value: &str) -> Result<Value, String> {
         let params = format!("<params>\n<param>\n{value}\n</param>\n</params>");
-        let mut call = MethodCall::read(call("f", &params).as_bytes())?;
+        let mut call = MethodCall::read(call_xml("f", &params).as_bytes())?;
         assert_eq!((&*call.method, call.params.len()), ("f", 1), "{value}");
         Ok(call.params.remove(0))
     }
@@ -416,13 +416,13 @@ mod tests {
             ("<value><string>é\u{1}\t🐭</string></value>", "é\u{1}\t🐭"),
             ("<!-- a --> <!-- <b> --><value>a<!-- </value> -->b</value><!---->", "ab"),
         ] {
-            assert_eq!(read(value), Ok(text(expected)), "{value}");
+            assert_eq!(parse_value(value), Ok(text(expected)), "{value}");
         }
     }
 
     #[test]
     fn parses_all_value_types() {
-        for (value, shown, is_true) in [
+        for (value, expected, is_true) in [
             ("<nil/>", "None", false),
             ("<ex:nil />", "None", false),
             ("<ex:nil xmlns:ex='http://ws.apache.org/xmlrpc/namespaces/extensions'></ex:nil>", "None", false),
@@ -447,8 +447,8 @@ mod tests {
             ("<dateTime.iso8601>19980717T14:08:55</dateTime.iso8601>", "'19980717T14:08:55'", true),
         ] {
             let value =
-                read(&format!("<value>\n{value} </value>")).unwrap_or_else(|reason| panic!("{value}: {reason}"));
-            assert_eq!((&*value.to_string(), value.is_true()), (shown, is_true));
+                parse_value(&format!("<value>\n{value} </value>")).unwrap_or_else(|reason| panic!("{value}: {reason}"));
+            assert_eq!((&*value.to_string(), value.is_true()), (expected, is_true));
         }
     }
 
@@ -456,7 +456,7 @@ mod tests {
     fn a_call_without_parameters_has_many_forms() {
         let expected = Ok(MethodCall { method: "is_leader".to_string(), params: vec![] });
         for params in ["<params>\n</params>", "<params/>", "<params />", ""] {
-            assert_eq!(MethodCall::read(call("is_leader", params).as_bytes()), expected, "{params}");
+            assert_eq!(MethodCall::read(call_xml("is_leader", params).as_bytes()), expected, "{params}");
         }
         let text = "<methodCall><methodName>is_leader</methodName></methodCall>";
         for declaration in
@@ -488,11 +488,11 @@ mod tests {
             ("<value><!-- x</value>", "unterminated comment"),
             ("<value/><value/>", "expected </param>"),
         ] {
-            let error = read(value).expect_err(value);
+            let error = parse_value(value).expect_err(value);
             assert!(error.contains(reason), "{value}: {error}");
         }
         for (text, reason) in [
-            (call("f", "") + "<methodCall>", "nothing after"),
+            (call_xml("f", "") + "<methodCall>", "nothing after"),
             ("<?xml version='1.0' encoding='iso-8859-1'?><methodCall>Ã©".to_string(), "expected UTF-8"),
             ("<!DOCTYPE methodCall><methodCall>".to_string(), "expected <methodCall>"),
             ("{}".to_string(), "expected <methodCall>"),
@@ -525,11 +525,12 @@ mod tests {
     fn depth_and_number_of_values_are_bounded() {
         let nested = |depth| {
             let (begin, end) = ("<value><array><data>", "</data></array></value>");
-            read(&(begin.repeat(depth) + &end.repeat(depth)))
+            parse_value(&(begin.repeat(depth) + &end.repeat(depth)))
         };
         assert!(nested(MAX_DEPTH).is_ok());
         assert!(nested(MAX_DEPTH + 1).is_err_and(|reason| reason.contains("at most 16")));
-        let flat = |values| read(&format!("<value><array><data>{}</data></array></value>", "<value/>".repeat(values)));
+        let flat =
+            |values| parse_value(&format!("<value><array><data>{}</data></array></value>", "<value/>".repeat(values)));
         assert!(flat(MAX_VALUES - 1).is_ok());
         assert!(flat(MAX_VALUES).is_err_and(|reason| reason.contains("at most 10000 values")));
         assert_eq!(size_of::<Value>(), 32);
@@ -544,13 +545,13 @@ mod tests {
         assert_eq!(call.to_string(), r"f(True, 1099511627776, 1e+22, {'a&b': [None, 'é\r\n']})");
         let message = call.encode();
         assert_eq!(MethodCall::read(message.as_bytes()), Ok(call));
-        let commented = message.replace("<nil/>", "<!-- --><string><![CDATA[é]]></string>");
-        for message in [message, commented, MethodResponse::Fault("a < b".to_string()).encode()] {
-            let read = |bytes: &[u8]| MethodCall::read(bytes).is_ok() || MethodResponse::read(bytes).is_ok();
+        let with_comment = message.replace("<nil/>", "<!-- --><string><![CDATA[é]]></string>");
+        for message in [message, with_comment, MethodResponse::Fault("a < b".to_string()).encode()] {
+            let parses = |bytes: &[u8]| MethodCall::read(bytes).is_ok() || MethodResponse::read(bytes).is_ok();
             let message = message.trim_end().as_bytes();
-            assert!(read(message));
+            assert!(parses(message));
             for end in 0..message.len() {
-                assert!(!read(&message[..end]), "{end} bytes");
+                assert!(!parses(&message[..end]), "{end} bytes");
             }
             let mut random = Random::from_seed(5);
             for _ in 0..cases(1_000) {
@@ -559,7 +560,7 @@ mod tests {
                     let at = random.below(bytes.len() as u64) as usize;
                     bytes[at] = b"<>&;/![] \xc3"[random.below(10) as usize];
                 }
-                read(&bytes);
+                parses(&bytes);
             }
         }
     }

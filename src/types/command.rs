@@ -105,17 +105,17 @@ impl KeyWrite {
 impl Command {
     /// Returns the approximate size in memory of an entry with this command, in bytes.
     pub fn weight(&self) -> usize {
-        let strings = match self {
+        let payload_bytes = match self {
             Command::Noop | Command::Names(_) | Command::Readmit { .. } => 0,
             Command::Append { text, .. } => VALUE_BYTES + text.len(),
             Command::Write { write, .. } => write.weight(),
         };
-        size_of::<Entry>() + strings
+        size_of::<Entry>() + payload_bytes
     }
 
     /// Returns an upper bound on the encoded size of an entry with this command.
     pub fn wire_bytes(&self) -> usize {
-        let strings = match self {
+        let payload_bytes = match self {
             Command::Noop | Command::Readmit { .. } => 0,
             // Each field is ` cluster=` or ` node_1=`, followed by 16 digits.
             Command::Names(names) => 32 * (1 + names.disks.len()),
@@ -124,7 +124,7 @@ impl Command {
                 quoted_len(&write.key) + write.values.iter().map(|value| 1 + quoted_len(value)).sum::<usize>()
             }
         };
-        OVERHEAD_BYTES + strings
+        OVERHEAD_BYTES + payload_bytes
     }
 
     /// Formats the command for display, without its session: `no-op`, `"SET 5"`, `append-to "a" "mouse"`,
@@ -134,9 +134,9 @@ impl Command {
             Command::Noop | Command::Names(_) => "no-op".to_owned(),
             Command::Append { text, .. } => quote(text),
             Command::Write { write, .. } => {
-                let mut words = format!("{} ", write.kind);
-                write.push_strings_with(&mut words, push_quoted);
-                words
+                let mut text = format!("{} ", write.kind);
+                write.push_strings_with(&mut text, push_quoted);
+                text
             }
             Command::Readmit { node, disk } => format!("readmit {node} disk={disk}"),
         }

@@ -33,9 +33,9 @@ impl Identity {
     /// Applies a committed entry. Most entries have no effect, and applying one twice is harmless.
     pub fn apply(&mut self, entry: &Entry) {
         match &entry.command {
-            Command::Names(names) => {
-                self.set_cluster_if_unknown(names.cluster);
-                for (node, id) in &names.disks {
+            Command::Names(registration) => {
+                self.set_cluster_if_unknown(registration.cluster);
+                for (node, id) in &registration.disks {
                     self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
                 }
             }

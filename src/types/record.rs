@@ -107,10 +107,10 @@ impl Persistent {
                 self.entries.truncate((from - base) as usize - 1);
             }
             Record::Identity(identity) => {
-                if let (Some(before), Some(after)) = (self.identity.cluster, identity.cluster)
-                    && before != after
+                if let (Some(old_id), Some(new_id)) = (self.identity.cluster, identity.cluster)
+                    && old_id != new_id
                 {
-                    return Err(format!("cluster {after} after cluster {before}"));
+                    return Err(format!("cluster {new_id} after cluster {old_id}"));
                 }
                 self.identity = identity;
             }
@@ -160,6 +160,6 @@ mod tests {
         }
         assert_eq!(state.apply(vote(2, 1)), Ok(()));
         assert!(state.apply(vote(2, 3)).is_err());
-        assert_eq!(state.apply(base(5, 2)), Ok(()), "the same snapshot may be named again");
+        assert_eq!(state.apply(base(5, 2)), Ok(()), "a repeated base is accepted");
     }
 }

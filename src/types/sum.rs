@@ -23,7 +23,7 @@ pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
     let (kind, text) = match content {
         Content::Noop => (0, ""),
         Content::Text(text) => (1, text),
-        Content::Words(words) => (2, words),
+        Content::Words(text) => (2, text),
     };
     let mut header = [0; 17];
     header[..8].copy_from_slice(&id.index.to_le_bytes());
@@ -38,9 +38,9 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
         Command::Noop | Command::Names(_) => chain(sum, entry.id, Content::Noop),
         Command::Append { text, .. } => chain(sum, entry.id, Content::Text(text)),
         Command::Write { write, .. } => {
-            let mut words = format!("{} ", write.kind.name());
-            write.push_strings(&mut words);
-            chain(sum, entry.id, Content::Words(&words))
+            let mut text = format!("{} ", write.kind.name());
+            write.push_strings(&mut text);
+            chain(sum, entry.id, Content::Words(&text))
         }
         command => chain(sum, entry.id, Content::Words(&command.words())),
     }

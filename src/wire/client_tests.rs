@@ -84,7 +84,7 @@ fn every_row_of_the_tables_has_an_example() {
     }
 }
 
-fn answer(answer: &Answer) -> String {
+fn encode(answer: &Answer) -> String {
     let mut out = String::new();
     answer.encode(&mut out);
     out
@@ -92,14 +92,14 @@ fn answer(answer: &Answer) -> String {
 
 /// Decodes a response and encodes it again.
 fn round_trip_answer(line: &str) -> Option<String> {
-    Answer::decode(line).ok().map(|decoded| answer(&decoded))
+    Answer::decode(line).ok().map(|decoded| encode(&decoded))
 }
 
 #[test]
 fn requests_round_trip_and_other_lines_are_rejected() {
     let round_trip = |line: &str| {
         let request = Request::decode(line).map_err(|error| {
-            assert!(error.0.len() < 200 && !error.0.contains('\n'), "a refusal is one short line: {error}");
+            assert!(error.0.len() < 200 && !error.0.contains('\n'), "an error must be one short line: {error}");
         });
         let mut out = String::new();
         request.ok()?.encode(&mut out);
@@ -121,25 +121,25 @@ fn answers_round_trip_and_truncated_ones_are_rejected() {
     for word in codes.cycle().take(500) {
         let Ok(Answer::Error { code, .. }) = Answer::decode(&format!("error {word}")) else { panic!("{word}") };
         let error = Answer::Error { code, text: random_text(&mut random) };
-        let line = answer(&error);
+        let line = encode(&error);
         assert!(line.starts_with(&format!("error {word}")) && Answer::decode(&line) == Ok(error), "{line}");
     }
     // A truncated line is still valid if it lacks only free text or optional status fields.
-    let may_end = |line: &str| {
+    let is_valid_prefix = |line: &str| {
         ANSWERS.contains(&line)
             || line.starts_with("error ")
             || line.starts_with("unknown 3@1 ")
             || line.contains(" sent=")
     };
     for line in ANSWERS {
-        for (end, _) in line.match_indices(' ').filter(|(end, _)| !may_end(&line[..*end])) {
+        for (end, _) in line.match_indices(' ').filter(|(end, _)| !is_valid_prefix(&line[..*end])) {
             assert_eq!(round_trip_answer(&line[..end]), None, "{}", &line[..end]);
         }
     }
     // A response may have extra fields that this version does not know.
     assert_canonical(ANSWERS, |line| {
-        let known = round_trip_answer(line)?;
-        assert_eq!(round_trip_answer(&known), Some(known), "{line}");
+        let reencoded = round_trip_answer(line)?;
+        assert_eq!(round_trip_answer(&reencoded), Some(reencoded), "{line}");
         Some(line.to_owned())
     });
 }
@@ -157,7 +157,7 @@ fn errors_name_the_unknown_command_or_invalid_field() {
             "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello, found nothing",
         ),
     ] {
-        let actual = Request::decode(line).map_err(|error| answer(&Answer::refusing(line, &error)));
+        let actual = Request::decode(line).map_err(|error| encode(&Answer::refusing(line, &error)));
         assert_eq!(actual, Err(expected.to_string()));
     }
 }
@@ -170,7 +170,7 @@ fn unknown_answer_fields_are_ignored() {
     for line in ANSWERS.iter().filter(|line| !ends_with_free_text(line)) {
         assert_eq!(round_trip_answer(&format!("{line} later=1 \"x\"")).as_deref(), Some(*line));
     }
-    for (line, known) in [
+    for (line, reencoded) in [
         ("ok watching node_1 marks past=5", "ok watching node_1 past=5"),
         ("end next=6 more=\"a commit=1\" commit=9 total=8", "end next=6 commit=9"),
         ("end commit=9 next=6", "end next=6 commit=9"),
@@ -180,7 +180,7 @@ fn unknown_answer_fields_are_ignored() {
             "end-of-keys next \"applied=1\" applied=7 heard=never",
         ),
     ] {
-        assert_eq!(round_trip_answer(line).as_deref(), Some(known), "{line}");
+        assert_eq!(round_trip_answer(line).as_deref(), Some(reencoded), "{line}");
     }
     assert!(round_trip_answer("help me").is_some_and(|help| help.starts_with("help one request per line: append")));
     let unknown = "error too-hot the machine needs a rest";
@@ -196,18 +196,18 @@ fn status_of_older_and_newer_versions_is_parsed() {
         other => panic!("{line}: {other:?}"),
     };
     // A response from the first released version, commit 98df1f8.
-    let first = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 leader-commit=110 \
+    let old_line = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 leader-commit=110 \
                  snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
                  progress=node_2:111:110,node_3:111:110 heard=0.092 size=3 uptime=3.8 syncs=40 sent=164";
-    let old = status(first);
+    let old = status(old_line);
     assert_eq!((old.sent, &old.untrusted, old.entries, old.queue), (164, &None, None, None));
-    assert_eq!(answer(&Answer::Status(Box::new(old.clone()))), first);
+    assert_eq!(encode(&Answer::Status(Box::new(old.clone()))), old_line);
 
-    let later = format!("{first} untrusted=node_2:new-reason:5@1,node_3:other-disk weight=3 queue=6")
+    let newer_line = format!("{old_line} untrusted=node_2:new-reason:5@1,node_3:other-disk weight=3 queue=6")
         .replace("node_2:up,node_3:up", "node_2:slow,node_3:up:3ms")
         .replace("node_2:111:110", "node_2:111:110:probing")
         .replace("status ", "status version=3 ");
-    let new = status(&later);
+    let new = status(&newer_line);
     let reasons = [(NodeId(2), "new-reason".to_string()), (NodeId(3), "other-disk".to_string())];
     assert_eq!((new.untrusted, new.queue), (Some(reasons.into()), Some(6)));
     assert_eq!((new.peers, new.progress), ([(NodeId(2), false), (NodeId(3), true)].into(), old.progress));

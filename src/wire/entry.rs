@@ -194,13 +194,13 @@ mod tests {
         "9007199254740991@9007199254740991 append 9007199254740991-ffffffffffffffff 9007199254740991 \"x\"",
     ];
 
-    fn read(line: &str) -> Result<Entry, TextError> {
+    fn parse(line: &str) -> Result<Entry, TextError> {
         let mut tokens = Tokens::new(line);
         let entry = read_entry(&mut tokens)?;
         tokens.end().map(|()| entry)
     }
 
-    fn encoded(entry: &Entry) -> String {
+    fn encode(entry: &Entry) -> String {
         let mut out = String::new();
         push_entry(&mut out, entry);
         out
@@ -215,9 +215,9 @@ mod tests {
     #[test]
     fn entries_round_trip_and_other_lines_are_rejected() {
         let round_trip = |line: &str| {
-            let entry = read(line).ok()?;
-            assert!(encoded(&entry).len() < entry.command.wire_bytes(), "{line}");
-            Some(encoded(&entry))
+            let entry = parse(line).ok()?;
+            assert!(encode(&entry).len() < entry.command.wire_bytes(), "{line}");
+            Some(encode(&entry))
         };
         assert_round_trip(ENTRIES, round_trip);
         assert_canonical(ENTRIES, round_trip);
@@ -251,7 +251,7 @@ mod tests {
             ("3@1 append-to \"a\" \"x\"", write_command(None, WriteKind::Append, "a", &["x"])),
             ("3@1 readmit node_3 disk=000000000000000a", Command::Readmit { node: NodeId(3), disk: DiskId(10) }),
         ] {
-            assert_eq!(read(line), Ok(Entry { id: EntryId::new(3, 1), command }));
+            assert_eq!(parse(line), Ok(Entry { id: EntryId::new(3, 1), command }));
         }
     }
 
@@ -259,12 +259,12 @@ mod tests {
     #[test]
     fn writes_from_the_first_release_keep_their_quoting() {
         let line = "2@1 put 1-267fc8dfcd9bdd4c 1 \"k\u{ad}y\" \"back\\\\u{ad}slash\" \"\u{feff}mark\\n\u{200b}\"";
-        let entry = read(line).unwrap();
-        assert_eq!(encoded(&entry), line);
+        let entry = parse(line).unwrap();
+        assert_eq!(encode(&entry), line);
         assert_eq!(
             entry.command.words(),
             r#"put "k\u{ad}y" "back\\u{ad}slash" "\u{feff}mark\n\u{200b}""#,
-            "as people see it"
+            "the display text is fully escaped"
         );
         let Command::Write { write, .. } = entry.command else { panic!("{line}") };
         let mut request = String::new();
@@ -280,17 +280,17 @@ mod tests {
             command: write_command(None, kind, key, values),
         };
         let key = "k".repeat(MAX_KEY_BYTES);
-        let rest = "v".repeat(MAX_TEXT_BYTES - MAX_KEY_BYTES);
+        let value = "v".repeat(MAX_TEXT_BYTES - MAX_KEY_BYTES);
         for kind in [WriteKind::Put, WriteKind::Append] {
-            for good in [entry(kind, &key, &[&rest]), entry(kind, "k", &[""; MAX_VALUES])] {
-                assert_eq!(read(&encoded(&good)), Ok(good));
+            for good in [entry(kind, &key, &[&value]), entry(kind, "k", &[""; MAX_VALUES])] {
+                assert_eq!(parse(&encode(&good)), Ok(good));
             }
             for bad in [
                 entry(kind, &format!("{key}k"), &["x"]),
-                entry(kind, &key, &[&rest, "x"]),
+                entry(kind, &key, &[&value, "x"]),
                 entry(kind, "k", &[""; MAX_VALUES + 1]),
             ] {
-                assert!(read(&encoded(&bad)).is_err());
+                assert!(parse(&encode(&bad)).is_err());
             }
         }
     }
@@ -304,7 +304,7 @@ mod tests {
             Command::Append { session, text: "\u{202e}".into() },
         ] {
             let entry = Entry { id: EntryId::new(MAX_NUMBER, MAX_NUMBER), command };
-            assert!(encoded(&entry).len() < entry.command.wire_bytes(), "{entry:?}");
+            assert!(encode(&entry).len() < entry.command.wire_bytes(), "{entry:?}");
         }
     }
 
@@ -315,9 +315,9 @@ mod tests {
             command: Command::Append { session: None, text: "\u{7f}".repeat(len).into() },
         };
         let longest = entry(MAX_TEXT_BYTES);
-        assert!(encoded(&longest).len() < super::super::MAX_LINE_BYTES / 2);
-        assert_eq!(read(&encoded(&longest)), Ok(longest));
-        let error = read(&encoded(&entry(MAX_TEXT_BYTES + 1))).map_err(|error| error.0);
+        assert!(encode(&longest).len() < super::super::MAX_LINE_BYTES / 2);
+        assert_eq!(parse(&encode(&longest)), Ok(longest));
+        let error = parse(&encode(&entry(MAX_TEXT_BYTES + 1))).map_err(|error| error.0);
         assert_eq!(error, Err("the text has 65537 bytes, at most 65536 are allowed".to_string()));
     }
 }

@@ -208,7 +208,7 @@ impl<R: Read> LineReader<R> {
     /// Compacts and resizes the buffer before a read. Returns false if it must grow, but the budget is exhausted.
     fn prepare_buffer(&mut self) -> bool {
         // A full buffer indicates a busy connection or a long line.
-        let full = self.end == self.buffer.len();
+        let is_full = self.end == self.buffer.len();
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
             self.searched -= self.start;
@@ -217,11 +217,11 @@ impl<R: Read> LineReader<R> {
         }
         let size = self.buffer.len();
         // Between lines, a reader with a budget releases its long buffer for other readers.
-        let resting_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
-        if self.end == 0 && size > resting_size {
-            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; resting_size]);
+        let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
+        if self.end == 0 && size > idle_size {
+            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; idle_size]);
             self.release_buffer(long_buffer);
-        } else if full && (self.end == size || size < BUSY_BUFFER_BYTES) {
+        } else if is_full && (self.end == size || size < BUSY_BUFFER_BYTES) {
             return self.grow() || self.end < size;
         }
         true
@@ -239,11 +239,11 @@ impl<R: Read> LineReader<R> {
             1..LONG_BUFFER_BYTES => (size * 8).min(LONG_BUFFER_BYTES),
             _ => size * 2,
         };
-        let extra = new_size - size.max(INITIAL_BUFFER_BYTES);
-        if !budget.take(extra) {
+        let extra_bytes = new_size - size.max(INITIAL_BUFFER_BYTES);
+        if !budget.take(extra_bytes) {
             return false;
         }
-        self.reserved += extra;
+        self.reserved += extra_bytes;
         if new_size == LONG_BUFFER_BYTES {
             let mut long_buffer = budget.take_long_buffer();
             long_buffer[..self.end].copy_from_slice(&self.buffer[..self.end]);
@@ -310,7 +310,7 @@ mod tests {
         }
     }
 
-    fn next<R: Read>(reader: &mut LineReader<R>) -> Result<Line<'_>, String> {
+    fn next_line<R: Read>(reader: &mut LineReader<R>) -> Result<Line<'_>, String> {
         reader.read().map_err(|error| error.to_string())
     }
 
@@ -324,17 +324,17 @@ mod tests {
                 (0..10).map(|n| char::from(b'a' + n).to_string().repeat(lengths[random.below(9) as usize])).collect();
             let text = lines.join("\n") + "\nlast";
             let mut reader = LineReader::new(RandomChunks { bytes: text.as_bytes(), random, max_len });
-            let mut read = Vec::new();
+            let mut received = Vec::new();
             loop {
                 match reader.read() {
-                    Ok(Line::Complete(line)) => read.push(line.to_string()),
-                    Ok(Line::End) => panic!("\"last\" has no end"),
+                    Ok(Line::Complete(line)) => received.push(line.to_string()),
+                    Ok(Line::End) => panic!("\"last\" has no newline"),
                     Err(LineError::Cut) => break,
                     Err(LineError::Io(error)) => assert_eq!(error.kind(), io::ErrorKind::WouldBlock),
                     Err(error) => panic!("{error}"),
                 }
             }
-            assert!(read == lines, "seed {seed}");
+            assert!(received == lines, "seed {seed}");
         }
     }
 
@@ -342,12 +342,12 @@ mod tests {
     fn has_line_reports_a_buffered_line() {
         let mut reader = LineReader::new(&b"a\r\nb\n\nc"[..]);
         assert!(!reader.has_line());
-        assert_eq!(next(&mut reader), Ok(Line::Complete("a")));
+        assert_eq!(next_line(&mut reader), Ok(Line::Complete("a")));
         assert!(reader.has_line());
-        assert_eq!(next(&mut reader), Ok(Line::Complete("b")));
-        assert_eq!(next(&mut reader), Ok(Line::Complete("")));
+        assert_eq!(next_line(&mut reader), Ok(Line::Complete("b")));
+        assert_eq!(next_line(&mut reader), Ok(Line::Complete("")));
         assert!(!reader.has_line());
-        assert!(matches!(reader.read(), Err(LineError::Cut)), "half a line is no line");
+        assert!(matches!(reader.read(), Err(LineError::Cut)), "a partial line is an error");
     }
 
     #[test]
@@ -367,7 +367,7 @@ mod tests {
                 Err(error) => panic!("{error}"),
             }
         }
-        assert!(chunks >= 60, "{chunks} pieces of at most 5000 bytes");
+        assert!(chunks >= 60, "{chunks} chunks of at most 5000 bytes");
         assert!(matches!(reader.read(), Ok(Line::Complete(complete)) if complete.len() == 300_000));
     }
 
@@ -381,7 +381,7 @@ mod tests {
             (b"\xc3(\n", "byte 0 of the line is not UTF-8"),
             (b"caf\xc3\n", "byte 3 of the line is not UTF-8"),
         ] {
-            assert_eq!(next(&mut LineReader::new(bytes)), Err(error.to_string()));
+            assert_eq!(next_line(&mut LineReader::new(bytes)), Err(error.to_string()));
         }
     }
 
@@ -389,10 +389,10 @@ mod tests {
     fn an_endless_line_fails_at_the_limit() {
         let too_long = || Err("the line is longer than 1048576 bytes".to_string());
         let mut reader = LineReader::new(io::repeat(b'x'));
-        assert_eq!(next(&mut reader), too_long());
+        assert_eq!(next_line(&mut reader), too_long());
         assert!(reader.buffer.len() <= 2 * MAX_LINE_BYTES);
         let text = "x".repeat(MAX_LINE_BYTES) + "\n";
-        assert_eq!(next(&mut LineReader::new(text.as_bytes())), too_long());
+        assert_eq!(next_line(&mut LineReader::new(text.as_bytes())), too_long());
         assert!(matches!(LineReader::new(&text.as_bytes()[1..]).read(), Ok(Line::Complete(_))));
     }
 
@@ -403,14 +403,14 @@ mod tests {
         let text = "x".repeat(50_000) + "\n";
         let mut first = LineReader::within(text.as_bytes(), 100_000, &budget);
         assert!(matches!(first.read(), Ok(Line::Complete(line)) if line.len() == 50_000));
-        assert_eq!(available(), 4 * 1024, "a buffer of 128 KiB, of which the first 4 are everybody's");
+        assert_eq!(available(), 4 * 1024, "a buffer of 128 KiB, whose first 4 KiB are not reserved");
         assert!(matches!(LineReader::within(text.as_bytes(), 100_000, &budget).read(), Err(LineError::NoRoom)));
-        let mut short = LineReader::within(&b"a\nb\n"[..], 100_000, &budget);
-        assert_eq!(next(&mut short), Ok(Line::Complete("a")), "a short line needs nothing of it");
-        assert_eq!(next(&mut first), Ok(Line::End));
-        assert_eq!(available(), 128 * 1024, "between lines nothing is kept");
+        let mut short_reader = LineReader::within(&b"a\nb\n"[..], 100_000, &budget);
+        assert_eq!(next_line(&mut short_reader), Ok(Line::Complete("a")), "a short line needs no budget");
+        assert_eq!(next_line(&mut first), Ok(Line::End));
+        assert_eq!(available(), 128 * 1024, "nothing is reserved between lines");
         let mut too_long = LineReader::within(text.as_bytes(), 40_000, &budget);
-        assert_eq!(next(&mut too_long), Err("the line is longer than 40000 bytes".to_string()));
+        assert_eq!(next_line(&mut too_long), Err("the line is longer than 40000 bytes".to_string()));
         drop(too_long);
         assert_eq!(available(), 128 * 1024);
         // A trusted peer does not use the budget.
@@ -418,7 +418,7 @@ mod tests {
         peer.trust();
         assert!(matches!(peer.read(), Ok(Line::Complete(_))));
         assert_eq!(available(), 128 * 1024);
-        assert_eq!(budget.spare().len(), 1, "the long buffer waits for the next long line");
+        assert_eq!(budget.spare().len(), 1, "the long buffer is kept for reuse");
     }
 
     #[test]

@@ -29,7 +29,7 @@ const MESSAGES: &[&str] = &[
     "receiving term=4",
 ];
 
-fn encoded(message: &Message) -> String {
+fn to_line(message: &Message) -> String {
     let mut out = String::new();
     encode(message, &mut out);
     out
@@ -37,7 +37,7 @@ fn encoded(message: &Message) -> String {
 
 #[test]
 fn messages_round_trip_and_other_lines_are_rejected() {
-    let round_trip = |line: &str| decode(line).ok().map(|message| encoded(&message));
+    let round_trip = |line: &str| decode(line).ok().map(|message| to_line(&message));
     assert_round_trip(MESSAGES, round_trip);
     assert_canonical(MESSAGES, round_trip);
 }
@@ -123,7 +123,7 @@ fn the_largest_messages_fit_a_line() {
         Body::InstallSnapshot { meta, offset, data: data.into() },
     ] {
         let message = Message { term: MAX_NUMBER, body };
-        let line = encoded(&message);
+        let line = to_line(&message);
         assert!(line.len() < super::super::MAX_LINE_BYTES, "{}", line.len());
         assert_eq!(decode(&line), Ok(message));
     }

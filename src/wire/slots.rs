@@ -21,8 +21,8 @@ pub struct Slots {
     capacity: usize,
     /// A counter that provides slot ids, and orders the connections by the time at which they became idle.
     next_seq: AtomicU64,
-    taken: Mutex<Occupancy>,
-    released: Condvar,
+    state: Mutex<Occupancy>,
+    slot_freed: Condvar,
 }
 
 #[derive(Debug)]
@@ -62,8 +62,8 @@ pub struct Slot {
 
 impl Slots {
     pub fn new(capacity: usize) -> Arc<Slots> {
-        let taken = Occupancy { connections: BTreeMap::new(), last_acquired: Instant::now() };
-        Arc::new(Slots { capacity, next_seq: AtomicU64::new(0), taken: Mutex::new(taken), released: Condvar::new() })
+        let state = Occupancy { connections: BTreeMap::new(), last_acquired: Instant::now() };
+        Arc::new(Slots { capacity, next_seq: AtomicU64::new(0), state: Mutex::new(state), slot_freed: Condvar::new() })
     }
 
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
@@ -76,31 +76,31 @@ impl Slots {
     /// suits many short-lived connections. Returns `None` on timeout. The timeout counts from the last time that any
     /// connection acquired a slot.
     pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
-        let mut taken = self.lock();
+        let mut state = self.lock();
         loop {
-            if let Some(slot) = self.acquire(&mut taken, stream, MIN_IDLE) {
+            if let Some(slot) = self.acquire(&mut state, stream, MIN_IDLE) {
                 return Some(slot);
             }
-            let remaining = timeout.saturating_sub(taken.last_acquired.elapsed());
+            let remaining = timeout.saturating_sub(state.last_acquired.elapsed());
             if remaining.is_zero() {
                 return None;
             }
-            let woken = self.released.wait_timeout(taken, remaining.min(MIN_IDLE / 20));
-            taken = unpoisoned(woken).0;
+            let wait_result = self.slot_freed.wait_timeout(state, remaining.min(MIN_IDLE / 20));
+            state = unpoisoned(wait_result).0;
         }
     }
 
     /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
-    fn acquire(self: &Arc<Slots>, taken: &mut Occupancy, stream: &Arc<TcpStream>, min_idle: Duration) -> Option<Slot> {
-        if taken.connections.len() >= self.capacity && !taken.close_longest_idle(min_idle) {
+    fn acquire(self: &Arc<Slots>, state: &mut Occupancy, stream: &Arc<TcpStream>, min_idle: Duration) -> Option<Slot> {
+        if state.connections.len() >= self.capacity && !state.close_longest_idle(min_idle) {
             return None;
         }
         let id = self.next_seq();
-        taken.last_acquired = Instant::now();
-        let activity = Arc::new(Mutex::new(Activity::Idle(id, taken.last_acquired)));
+        state.last_acquired = Instant::now();
+        let activity = Arc::new(Mutex::new(Activity::Idle(id, state.last_acquired)));
         let unanswered = Arc::<AtomicUsize>::default();
         let conn = Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
-        taken.connections.insert(id, conn);
+        state.connections.insert(id, conn);
         Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
 
@@ -124,7 +124,7 @@ impl Slots {
     }
 
     fn lock(&self) -> MutexGuard<'_, Occupancy> {
-        unpoisoned(self.taken.lock())
+        unpoisoned(self.state.lock())
     }
 }
 
@@ -134,15 +134,15 @@ impl Occupancy {
         // The best candidate so far stays locked, so that it cannot become busy before it is closed.
         let candidates = self.connections.iter().filter_map(|(id, connection)| {
             let activity = unpoisoned(connection.activity.lock());
-            let Activity::Idle(order, since) = *activity else { return None };
+            let Activity::Idle(seq, since) = *activity else { return None };
             let evictable = connection.unanswered.load(Ordering::Acquire) == 0 && since.elapsed() >= min_idle;
-            evictable.then_some((order, *id, activity))
+            evictable.then_some((seq, *id, activity))
         });
-        let longest = candidates.min_by_key(|(order, ..)| *order).map(|(_, id, mut activity)| {
+        let oldest_id = candidates.min_by_key(|(seq, ..)| *seq).map(|(_, id, mut activity)| {
             *activity = Activity::Closed;
             id
         });
-        let Some(evicted) = longest.and_then(|id| self.connections.remove(&id)) else { return false };
+        let Some(evicted) = oldest_id.and_then(|id| self.connections.remove(&id)) else { return false };
         // The connection's thread will read EOF and exit.
         let _ = evicted.stream.shutdown(Shutdown::Both);
         true
@@ -174,7 +174,7 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.slots.lock().connections.remove(&self.id);
-        self.slots.released.notify_one();
+        self.slots.slot_freed.notify_one();
     }
 }
 
@@ -187,8 +187,8 @@ mod tests {
     /// Opens `count` connections, and returns their server ends and client ends.
     fn connect_pairs(count: usize) -> io::Result<(Vec<Arc<TcpStream>>, Vec<TcpStream>)> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
-        let accept = || Ok((TcpStream::connect(listener.local_addr()?)?, Arc::new(listener.accept()?.0)));
-        let pairs = (0..count).map(|_| accept()).collect::<io::Result<Vec<_>>>()?;
+        let connect = || Ok((TcpStream::connect(listener.local_addr()?)?, Arc::new(listener.accept()?.0)));
+        let pairs = (0..count).map(|_| connect()).collect::<io::Result<Vec<_>>>()?;
         let (clients, streams) = pairs.into_iter().unzip();
         Ok((streams, clients))
     }
@@ -199,18 +199,19 @@ mod tests {
         let slots = Slots::new(3);
         let held: Vec<_> = streams[..3].iter().filter_map(|stream| slots.take(stream)).collect();
         assert!(held[0].mark_busy() && held[1].mark_busy() && held[2].mark_busy());
-        assert!(slots.take(&streams[3]).is_none(), "all are busy");
+        assert!(slots.take(&streams[3]).is_none(), "all connections are busy");
         held[2].mark_idle();
         held[0].mark_idle();
         let fourth = slots.take(&streams[3]);
-        assert!(fourth.as_ref().is_some_and(Slot::mark_busy) && !held[2].mark_busy(), "2 was idle before 0");
-        assert_eq!(clients[2].read(&mut [0])?, 0, "its client sees the end");
+        assert!(fourth.as_ref().is_some_and(Slot::mark_busy) && !held[2].mark_busy(), "2 was idle longest");
+        assert_eq!(clients[2].read(&mut [0])?, 0, "the evicted client reads EOF");
         drop(held);
-        assert_eq!(slots.taken(), 1, "a slot that was given away is not given back twice");
+        assert_eq!(slots.taken(), 1, "an evicted slot is not freed twice");
         drop(fourth);
         assert!(slots.take(&streams[4]).is_some() && !slots.make_room());
         Ok(())
     }
+
     #[test]
     fn take_soon_waits_for_a_slot_and_spares_new_connections() -> io::Result<()> {
         let (streams, _clients) = connect_pairs(4)?;
@@ -219,28 +220,28 @@ mod tests {
         let second = slots.take_soon(&streams[1], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
         assert!(first.mark_busy());
         std::thread::scope(|threads| {
-            let waiting = threads.spawn(|| slots.take_soon(&streams[2], MIN_IDLE * 20));
+            let waiter = threads.spawn(|| slots.take_soon(&streams[2], MIN_IDLE * 20));
             // The second connection has sent nothing yet, but is too new to be evicted.
             std::thread::sleep(MIN_IDLE / 4);
-            assert!(second.mark_busy() && !waiting.is_finished());
+            assert!(second.mark_busy() && !waiter.is_finished());
             drop(first);
             assert!(
-                waiting.join().is_ok_and(|third| third.is_some_and(|third| third.mark_busy())),
-                "the first has gone"
+                waiter.join().is_ok_and(|third| third.is_some_and(|third| third.mark_busy())),
+                "the first slot was freed"
             );
         });
         let third = slots.take_soon(&streams[2], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
         assert!(third.mark_busy());
-        assert!(slots.take_soon(&streams[3], MIN_IDLE).is_none(), "both are busy and stay so");
+        assert!(slots.take_soon(&streams[3], MIN_IDLE).is_none(), "both connections stay busy");
         let start = Instant::now();
         assert!(
             slots.take_soon(&streams[3], MIN_IDLE).is_none() && start.elapsed() < MIN_IDLE,
-            "nobody waits twice for that"
+            "the timeout has already expired, so there is no second wait"
         );
         second.mark_idle();
         assert!(
             slots.take_soon(&streams[3], MIN_IDLE * 20).is_some() && !second.mark_busy(),
-            "in the end an idle one goes"
+            "an idle connection is eventually evicted"
         );
         Ok(())
     }

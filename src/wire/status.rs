@@ -15,24 +15,24 @@ use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Ter
 macro_rules! status {
     (
         $($(#[$doc:meta])* $name:literal $field:ident: $type:ty,)+
-        later: $($(#[$later_doc:meta])* $later_name:literal $later:ident: $later_type:ty,)+
+        later: $($(#[$opt_doc:meta])* $opt_name:literal $opt_field:ident: $opt_type:ty,)+
     ) => {
         /// The state of a node.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct NodeStatus {
             $($(#[$doc])* pub $field: $type,)+
-            $($(#[$later_doc])* pub $later: Option<$later_type>,)+
+            $($(#[$opt_doc])* pub $opt_field: Option<$opt_type>,)+
         }
 
         /// The encoder (`push`) and the parser (`take`) of the fields.
         pub(super) const STATUS: Form<Box<NodeStatus>> = Form {
             push: |status, out| {
                 $(status.$field.push_field($name, out);)+
-                $(status.$later.iter().for_each(|value| value.push_field($later_name, out));)+
+                $(status.$opt_field.iter().for_each(|value| value.push_field($opt_name, out));)+
             },
             take: |tokens| {
                 let fields = Fields::new(tokens);
-                Ok(Box::new(NodeStatus { $($field: fields.read($name)?,)+ $($later: fields.find($later_name)?,)+ }))
+                Ok(Box::new(NodeStatus { $($field: fields.read($name)?,)+ $($opt_field: fields.find($opt_name)?,)+ }))
             },
         };
     };
@@ -117,21 +117,21 @@ impl NodeStatus {
 values! {
     Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
         |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),
-        |word| parse_list(word, |node, words| Some((node, words.next()? == "up")));
+        |word| parse_list(word, |node, parts| Some((node, parts.next()? == "up")));
     Vec<(NodeId, Index, Index)>: "node_2:NEXT:MATCH,… or none",
         |out, progress| push_list(out, progress, |(node, next, matched)| format!("{node}:{next}:{matched}")),
-        |word| parse_list(word, |node, words| Some((node, number(words.next()?)?, number(words.next()?)?)));
+        |word| parse_list(word, |node, parts| Some((node, number(parts.next()?)?, number(parts.next()?)?)));
     Vec<(NodeId, String)>: "node_3:other-disk,… or none",
-        |out, untrusted| push_list(out, untrusted, |(node, why)| format!("{node}:{why}")),
-        |word| parse_list(word, |node, words| Some((node, words.next()?.to_owned())));
+        |out, untrusted| push_list(out, untrusted, |(node, reason)| format!("{node}:{reason}")),
+        |word| parse_list(word, |node, parts| Some((node, parts.next()?.to_owned())));
     Duration: "seconds like 12.3",
         |out, time| out.push_str(&format!("{}.{}", time.as_secs(), time.subsec_millis() / 100)),
         |word| parse_seconds(word, 1);
     // The time since an event.
     Option<Duration>: "seconds like 0.012, or never",
         |out, time| {
-            let words = time.map(|time| format!("{}.{:03}", time.as_secs(), time.subsec_millis()));
-            out.push_str(words.as_deref().unwrap_or("never"));
+            let text = time.map(|time| format!("{}.{:03}", time.as_secs(), time.subsec_millis()));
+            out.push_str(text.as_deref().unwrap_or("never"));
         },
         |word| if word == "never" { Some(None) } else { parse_seconds(word, 3).map(Some) };
 }
@@ -144,15 +144,15 @@ fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> Strin
 
 /// Parses a list written by [`push_list`]. `parse_rest` parses the colon-separated parts after each node id. It may
 /// ignore trailing parts, which a newer version may add.
-fn parse_list<T>(word: &str, item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
-    let item = |part: &str| {
-        let mut words = part.split(':');
-        item(node_id(words.next()?)?, &mut words)
+fn parse_list<T>(word: &str, parse_rest: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
+    let parse_item = |item: &str| {
+        let mut parts = item.split(':');
+        parse_rest(node_id(parts.next()?)?, &mut parts)
     };
     match word {
         "none" => Some(Vec::new()),
         _ if word.split(',').count() > MAX_CLUSTER_SIZE as usize => None,
-        _ => word.split(',').map(item).collect(),
+        _ => word.split(',').map(parse_item).collect(),
     }
 }
 
