@@ -66,14 +66,14 @@ mod tests {
     #[test]
     fn resyncs_after_a_suspend_or_a_system_clock_change() {
         let (clock, hour, second) = (Clock::start(), Duration::from_secs(3600), Duration::from_secs(1));
-        for skewed in [clock.start_time - hour, clock.start_time + hour] {
-            let mut log_clock = Clock { start_time: skewed, ..clock };
+        for skewed_start in [clock.start_time - hour, clock.start_time + hour] {
+            let mut log_clock = Clock { start_time: skewed_start, ..clock };
             log_clock.sync_with_system();
             assert!(log_clock.now().abs_diff(clock.now()) < 10 * second, "{log_clock:?}, {clock:?}");
         }
-        let near = clock.start_time + second / 2;
-        let mut log_clock = Clock { start_time: near, ..clock };
+        let slightly_ahead = clock.start_time + second / 2;
+        let mut log_clock = Clock { start_time: slightly_ahead, ..clock };
         log_clock.sync_with_system();
-        assert_eq!(log_clock.start_time, near, "a difference of less than a second changes nothing");
+        assert_eq!(log_clock.start_time, slightly_ahead, "a difference of less than a second changes nothing");
     }
 }

@@ -18,7 +18,7 @@ impl Gate {
 
     /// Pauses the node, including the calling thread, for `duration`.
     pub fn pause(&self, duration: Duration) {
-        let _closed = self.0.write();
+        let _guard = self.0.write();
         thread::sleep(duration);
     }
 }
@@ -32,14 +32,14 @@ mod tests {
     fn a_gate_is_open_before_a_pause_and_after_it() {
         let gate = Gate::default();
         gate.wait_if_paused();
-        let (other, since) = (gate.clone(), Instant::now());
-        let paused = thread::spawn(move || other.pause(Duration::from_millis(50)));
-        while gate.0.try_read().is_ok() && !paused.is_finished() {
+        let (other, started) = (gate.clone(), Instant::now());
+        let pauser = thread::spawn(move || other.pause(Duration::from_millis(50)));
+        while gate.0.try_read().is_ok() && !pauser.is_finished() {
             thread::yield_now();
         }
         gate.wait_if_paused();
-        assert!(since.elapsed() >= Duration::from_millis(50));
-        assert!(paused.join().is_ok());
+        assert!(started.elapsed() >= Duration::from_millis(50));
+        assert!(pauser.join().is_ok());
         gate.wait_if_paused();
     }
 }

@@ -17,7 +17,7 @@ pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl F
     let (mut rest, mut last_progress) = (text.as_bytes(), Instant::now());
     let mut timeout_raised = false;
     while !rest.is_empty() {
-        let stalled = match stream.write(rest) {
+        let stalled_for = match stream.write(rest) {
             Ok(count) if count == rest.len() => break,
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(count) => {
@@ -27,7 +27,7 @@ pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl F
             Err(error) if is_transient(&error) => last_progress.elapsed(),
             Err(error) => return Err(error),
         };
-        if !should_retry(stalled) {
+        if !should_retry(stalled_for) {
             return Err(io::ErrorKind::TimedOut.into());
         }
         if !std::mem::replace(&mut timeout_raised, true) {

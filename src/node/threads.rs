@@ -14,14 +14,14 @@ pub fn fatal(text: &str) -> ! {
     // Standard error may share a pipe with standard output, and block if nobody reads it. Write from another thread,
     // with a timeout.
     let line = format!("node: {text}\n");
-    let (written, done) = channel();
+    let (done_tx, done_rx) = channel();
     let line_copy = line.clone();
     let writer = spawn("last-words", SMALL_STACK, move || {
         print(&line_copy);
-        let _ = written.send(());
+        let _ = done_tx.send(());
     });
     match writer {
-        Ok(_) => _ = done.recv_timeout(Duration::from_secs(1)),
+        Ok(_) => _ = done_rx.recv_timeout(Duration::from_secs(1)),
         Err(_) => print(&line),
     }
     exit(1)

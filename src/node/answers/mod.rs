@@ -62,7 +62,7 @@ impl ReplyWriter {
     /// Allocates the next request number, blocking while too many requests are in flight. Fails if the connection is
     /// closed.
     pub fn next_request_number(&self) -> io::Result<u64> {
-        let mut state = self.wait_for_at_most(PIPELINED_REQUESTS - 1)?;
+        let mut state = self.wait_until_unanswered_at_most(PIPELINED_REQUESTS - 1)?;
         state.last_request += 1;
         self.unanswered.fetch_add(1, Ordering::AcqRel);
         Ok(state.last_request)
@@ -70,11 +70,11 @@ impl ReplyWriter {
 
     /// Waits until all replies are written. Fails if the connection is closed.
     pub fn wait_until_flushed(&self) -> io::Result<()> {
-        self.wait_for_at_most(0).map(drop)
+        self.wait_until_unanswered_at_most(0).map(drop)
     }
 
     /// Blocks until at most `max_unanswered` requests are in flight. Fails if the connection is closed.
-    fn wait_for_at_most(&self, max_unanswered: usize) -> io::Result<MutexGuard<'_, WriterState>> {
+    fn wait_until_unanswered_at_most(&self, max_unanswered: usize) -> io::Result<MutexGuard<'_, WriterState>> {
         let mut state = self.lock();
         while self.unanswered.load(Ordering::Acquire) > max_unanswered && !state.closed {
             state.has_waiter = true;
@@ -94,8 +94,8 @@ impl ReplyWriter {
         }
         let mut next = Some(reply);
         while let Some(mut reply) = next {
-            let Ok(()) = reply.try_for_each_line(|answer| {
-                answer.encode(&mut state.buffer);
+            let Ok(()) = reply.try_for_each_line(|line| {
+                line.encode(&mut state.buffer);
                 state.buffer.push('\n');
                 Ok::<(), Infallible>(())
             });
@@ -135,12 +135,12 @@ impl ReplyWriter {
             let buffer = std::mem::take(&mut state.buffer);
             drop(state);
             self.gate.wait_if_paused();
-            let written = write_with_retry(&self.stream, &buffer, |stalled| {
+            let result = write_with_retry(&self.stream, &buffer, |stalled_for| {
                 self.gate.wait_if_paused();
-                stalled < CLIENT_WRITE_TIMEOUT
+                stalled_for < CLIENT_WRITE_TIMEOUT
             });
             state = self.lock();
-            if written.is_err() {
+            if result.is_err() {
                 return self.close(&mut state);
             }
             if state.buffer.is_empty() {
@@ -182,9 +182,9 @@ impl ReplyWriter {
 /// Each full socket blocks the caller briefly, and many of them would stall the raft loop. After the first full socket,
 /// the remaining writers are therefore passed to a new thread.
 pub fn write_all(writers: &[Arc<ReplyWriter>]) {
-    for (next, writer) in (1..).zip(writers) {
-        if !writer.write() && next < writers.len() {
-            let rest = writers[next..].to_vec();
+    for (next_index, writer) in (1..).zip(writers) {
+        if !writer.write() && next_index < writers.len() {
+            let rest = writers[next_index..].to_vec();
             if spawn("late-answers", SMALL_STACK, move || write_all(&rest)).is_ok() {
                 return;
             }
@@ -201,26 +201,26 @@ mod tests {
     use std::net::TcpListener;
     use std::thread;
 
-    fn pair() -> io::Result<(TcpStream, Arc<ReplyWriter>)> {
+    fn connect() -> io::Result<(TcpStream, Arc<ReplyWriter>)> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let client = TcpStream::connect(listener.local_addr()?)?;
         let stream = Arc::new(listener.accept()?.0);
         Ok((client, ReplyWriter::new(stream, Gate::default(), Arc::default())?))
     }
 
-    fn ok(index: u64) -> Reply {
+    fn ok_reply(index: u64) -> Reply {
         Reply::Answer(Answer::Appended(EntryId::new(index, 1)))
     }
 
     #[test]
     fn replies_are_written_in_request_order() -> io::Result<()> {
-        let (client, writer) = pair()?;
+        let (client, writer) = connect()?;
         assert_eq!(
             (writer.next_request_number().ok(), writer.next_request_number().ok(), writer.next_request_number().ok()),
             (Some(1), Some(2), Some(3))
         );
-        assert!(!writer.push(2, ok(2)), "nothing can be written yet");
-        assert!(writer.push(1, ok(1)) && !writer.push(3, ok(3)), "one writing for all three");
+        assert!(!writer.push(2, ok_reply(2)), "nothing can be written yet");
+        assert!(writer.push(1, ok_reply(1)) && !writer.push(3, ok_reply(3)), "one write covers all three replies");
         writer.write();
         assert!(writer.wait_until_flushed().is_ok());
         let lines: Vec<_> = BufReader::new(client).lines().take(3).collect::<io::Result<_>>()?;
@@ -230,18 +230,18 @@ mod tests {
 
     #[test]
     fn slow_client_does_not_block_the_loop_or_lose_replies() -> io::Result<()> {
-        let (client, writer) = pair()?;
+        let (client, writer) = connect()?;
         // Write until the socket buffers are full. This thread stands in for the raft loop and must not block.
-        let long = "x".repeat(60_000);
+        let value = "x".repeat(60_000);
         let mut number = 0;
         while !writer.lock().writing_in_background {
             number = writer.next_request_number().unwrap_or_default();
-            writer.push(number, Reply::Answer(Answer::Value(long.clone().into())));
+            writer.push(number, Reply::Answer(Answer::Value(value.clone().into())));
             writer.write();
-            assert!(number < 1000, "60 MB in the sockets?");
+            assert!(number < 1000, "the socket buffers should fill up before 60 MB");
         }
         let reader = thread::spawn(move || BufReader::new(client).lines().map_while(Result::ok).count());
-        assert!(writer.wait_until_flushed().is_ok(), "all is written");
+        assert!(writer.wait_until_flushed().is_ok(), "all replies are written");
         writer.stream.shutdown(Shutdown::Both)?;
         assert_eq!(reader.join().unwrap_or(0) as u64, number);
         Ok(())
@@ -250,15 +250,16 @@ mod tests {
     /// Clients 0 and 2 never read their long replies. Clients 1 and 3 must still get theirs.
     #[test]
     fn slow_clients_do_not_delay_other_replies() -> io::Result<()> {
-        let clients: Vec<_> = (0..4).map(|_| pair()).collect::<io::Result<_>>()?;
-        let answers: Vec<_> = clients.iter().map(|(_, answers)| answers.clone()).collect();
-        let long: Arc<str> = "x".repeat(12_000_000).into();
-        for (index, answers) in answers.iter().enumerate() {
-            let number = answers.next_request_number().unwrap_or_default();
-            let reply = if index % 2 == 0 { Reply::Answer(Answer::Value(long.clone())) } else { ok(index as u64) };
-            assert!(answers.push(number, reply));
+        let clients: Vec<_> = (0..4).map(|_| connect()).collect::<io::Result<_>>()?;
+        let writers: Vec<_> = clients.iter().map(|(_, writer)| writer.clone()).collect();
+        let value: Arc<str> = "x".repeat(12_000_000).into();
+        for (index, writer) in writers.iter().enumerate() {
+            let number = writer.next_request_number().unwrap_or_default();
+            let reply =
+                if index % 2 == 0 { Reply::Answer(Answer::Value(value.clone())) } else { ok_reply(index as u64) };
+            assert!(writer.push(number, reply));
         }
-        write_all(&answers);
+        write_all(&writers);
         for (index, (client, _)) in clients.iter().enumerate().filter(|(index, _)| index % 2 == 1) {
             let mut line = String::new();
             BufReader::new(client).read_line(&mut line)?;
@@ -269,14 +270,14 @@ mod tests {
 
     #[test]
     fn closes_after_the_client_disconnects() -> io::Result<()> {
-        let (client, writer) = pair()?;
+        let (client, writer) = connect()?;
         drop(client);
         for _ in 0..PIPELINED_REQUESTS {
             let Ok(number) = writer.next_request_number() else { return Ok(()) };
-            writer.push(number, ok(number));
+            writer.push(number, ok_reply(number));
             writer.write();
             thread::yield_now();
         }
-        panic!("it still takes answers");
+        panic!("the writer still accepts requests");
     }
 }

@@ -36,14 +36,14 @@ pub struct Client<'a> {
     writer: Arc<ReplyWriter>,
     reply_channel: ReplyChannel,
     /// Output not yet written to the socket.
-    text: String,
+    output: String,
     /// Held while a page is being requested and sent.
     permit: Option<Permit>,
 }
 
 impl<'a> Client<'a> {
     pub fn new(conn: &'a Connection, writer: Arc<ReplyWriter>) -> Client<'a> {
-        Client { conn, writer, reply_channel: ReplyChannel::new(), text: String::new(), permit: None }
+        Client { conn, writer, reply_channel: ReplyChannel::new(), output: String::new(), permit: None }
     }
 
     /// Serves the client until the connection closes. Then drains the input (`linger`), so that closing the socket does
@@ -63,7 +63,7 @@ impl<'a> Client<'a> {
             Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(LineError::Io(error)) if !is_transient(&error) => return Err(error),
             Err(LineError::Io(_)) => format!("timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs()),
-            Err(cut @ LineError::Cut) => cut.to_string(),
+            Err(error @ LineError::Cut) => error.to_string(),
             Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
         };
         // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway. Reject a request that
@@ -84,7 +84,7 @@ impl<'a> Client<'a> {
             "help" => return self.reply(&mut Answer::Help.into()),
             timers::REQUEST => {
                 self.writer.wait_until_flushed()?;
-                self.text = timers::response(self.conn.node.election_timeout);
+                self.output = timers::response(self.conn.node.election_timeout);
                 return self.flush(Instant::now());
             }
             _ => {}
@@ -106,8 +106,8 @@ impl<'a> Client<'a> {
         self.writer.wait_until_flushed()?;
         let budgets = &self.conn.budgets;
         if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
-            let pages = if local { &budgets.local_pages } else { &budgets.confirmed_pages };
-            self.permit = pages.acquire(PAGE_PERMIT_TIMEOUT);
+            let permits = if local { &budgets.local_pages } else { &budgets.confirmed_pages };
+            self.permit = permits.acquire(PAGE_PERMIT_TIMEOUT);
             if self.permit.is_none() {
                 let text = "too many large reads at the same time; try again later";
                 return self.reply(&mut Answer::error(ErrorCode::Busy, text).into());
@@ -116,56 +116,56 @@ impl<'a> Client<'a> {
         let mut reply = self.conn.call(request, &self.reply_channel)?;
         let result = self.reply(&mut reply);
         self.permit = None;
-        if let Reply::FaultAck(written) = reply {
+        if let Reply::FaultAck(written_tx) = reply {
             // The raft loop waits for this signal before it pauses or crashes the node, but may have timed out already.
-            let _ = written.send(());
+            let _ = written_tx.send(());
         }
         result
     }
 
     /// Logs an invalid request and sends the error reply. Always returns an error, which closes the connection.
-    fn reject(&mut self, answer: Answer) -> io::Result<()> {
-        if let Answer::Error { text, .. } = &answer {
+    fn reject(&mut self, error: Answer) -> io::Result<()> {
+        if let Answer::Error { text, .. } = &error {
             self.conn.log_error(format!("{} sent an invalid request: {text}; connection closed", self.conn.address));
         }
-        self.reply(&mut answer.into())?;
+        self.reply(&mut error.into())?;
         Err(io::ErrorKind::InvalidData.into())
     }
 
     /// Writes a reply after all earlier replies.
     fn reply(&mut self, reply: &mut Reply) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
-        let since = Instant::now();
-        reply.try_for_each_line(|answer| {
-            answer.encode(&mut self.text);
-            self.text.push('\n');
-            if self.text.len() >= REPLY_FLUSH_BYTES { self.flush(since) } else { Ok(()) }
+        let started = Instant::now();
+        reply.try_for_each_line(|line| {
+            line.encode(&mut self.output);
+            self.output.push('\n');
+            if self.output.len() >= REPLY_FLUSH_BYTES { self.flush(started) } else { Ok(()) }
         })?;
-        self.flush(since)?;
+        self.flush(started)?;
         // Release the memory of a large reply, since the client may now stay idle.
-        self.text.shrink_to(4096);
+        self.output.shrink_to(4096);
         Ok(())
     }
 
     /// Writes the buffered part of a reply that was started at `started`. Fails if the client stops reading, or reads a
     /// page too slowly while others are waiting for a permit.
-    fn flush(&mut self, since: Instant) -> io::Result<()> {
-        write_with_retry(&self.conn.stream, &self.text, |stalled| {
+    fn flush(&mut self, started: Instant) -> io::Result<()> {
+        write_with_retry(&self.conn.stream, &self.output, |stalled_for| {
             let has_waiters = || self.permit.as_ref().is_some_and(Permit::has_waiters);
-            stalled < CLIENT_WRITE_TIMEOUT && (since.elapsed() <= PAGE_WRITE_TIMEOUT || !has_waiters())
+            stalled_for < CLIENT_WRITE_TIMEOUT && (started.elapsed() <= PAGE_WRITE_TIMEOUT || !has_waiters())
         })?;
-        self.text.clear();
+        self.output.clear();
         Ok(())
     }
 
     /// Streams the node's log output until the client disconnects or falls too far behind. `with_history` starts with
     /// recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each line.
-    fn watch(&mut self, past: bool, marks: bool) -> io::Result<()> {
+    fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
         let node = &self.conn.node;
-        let (mut watcher, past) = node.log.watch(past);
-        Answer::Watching { node: node.id, past }.encode(&mut self.text);
-        self.text.push('\n');
+        let (mut watcher, history_lines) = node.log.watch(with_history);
+        Answer::Watching { node: node.id, past: history_lines }.encode(&mut self.output);
+        self.output.push('\n');
         let mut lines = Vec::new();
         while self.flush(Instant::now()).is_ok() {
             if !watcher.read(&mut lines) {
@@ -175,8 +175,8 @@ impl<'a> Client<'a> {
                 break;
             }
             for line in paint::without_colors(&String::from_utf8_lossy(&lines)).lines() {
-                self.text.push_str(if marks { line } else { Mark::strip(line) });
-                self.text.push('\n');
+                self.output.push_str(if with_marks { line } else { Mark::strip(line) });
+                self.output.push('\n');
             }
         }
         Err(io::ErrorKind::ConnectionAborted.into())

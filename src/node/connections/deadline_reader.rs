@@ -95,10 +95,10 @@ mod tests {
         reader.deadline = None;
         client.write_all(b"one\ntwo")?;
         assert_eq!(reader.read(&mut buffer)?, 7);
-        assert!(reader.deadline.is_some_and(|deadline| deadline > Instant::now()), "\"two\" has begun");
+        assert!(reader.deadline.is_some_and(|deadline| deadline > Instant::now()), "\"two\" is an incomplete line");
         client.write_all(b"!\n")?;
         assert_eq!(reader.read(&mut buffer)?, 2);
-        assert_eq!(reader.deadline, None, "between lines it waits for ever");
+        assert_eq!(reader.deadline, None, "there is no deadline between lines");
         Ok(())
     }
 
@@ -113,12 +113,12 @@ mod tests {
         assert_eq!(reader.read(&mut buffer)?, 13);
         reader.switch_to_peer();
         let deadline = reader.deadline;
-        assert!(deadline > Some(Instant::now() + LINE_TIMEOUT), "it may take longer than a client's line");
+        assert!(deadline > Some(Instant::now() + LINE_TIMEOUT), "a peer gets more time than a client");
         // Further bytes do not extend the deadline.
         client.write_all(b"x")?;
         assert_eq!(reader.read(&mut buffer)?, 1);
         assert_eq!(reader.deadline, deadline);
-        assert_eq!(stream.read_timeout()?, Some(LINE_TIMEOUT), "silence ends it sooner");
+        assert_eq!(stream.read_timeout()?, Some(LINE_TIMEOUT), "each single read has a shorter timeout");
         reader.deadline = Some(Instant::now() + Duration::from_millis(30));
         client.write_all(b"x")?;
         assert_eq!(reader.read(&mut buffer)?, 1);
@@ -126,7 +126,7 @@ mod tests {
         client.write_all(b"x\nnext")?;
         reader.deadline = deadline;
         assert_eq!(reader.read(&mut buffer)?, 6);
-        assert!(reader.deadline > deadline, "the next message has its own time");
+        assert!(reader.deadline > deadline, "the next message has its own deadline");
         Ok(())
     }
 }

@@ -45,9 +45,9 @@ impl<'a> Service for LabClient<'a> {
 
     /// Checks the request headers, and reserves memory for the body before it is read.
     fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
-        let refuse = |refusal| self.refuse(&refusal);
-        let members = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
-        caller::check(head, &members.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
+        let refuse = |error| self.refuse(&error);
+        let hosts = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
+        caller::check(head, &hosts.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
         if head.method != "POST" {
             return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
         }
@@ -63,22 +63,22 @@ impl<'a> Service for LabClient<'a> {
     /// Executes the XML-RPC call in `body`.
     fn answer(&self, _: &Head, body: Vec<u8>, reservation: MemoryReservation<'a>) -> Response {
         self.0.node.gate.wait_if_paused();
-        let request = MethodCall::read(&body).and_then(request);
+        let request = MethodCall::read(&body).and_then(to_request);
         drop((body, reservation));
-        let answer = match request {
+        let response = match request {
             Ok(request) => xml_rpc::MethodResponse::Value(Value::Bool(self.call(request))),
             Err(reason) => {
                 self.log_invalid(&reason);
                 xml_rpc::MethodResponse::Fault(reason)
             }
         };
-        Response::new(200, answer.encode()).with("Content-Type", "text/xml")
+        Response::new(200, response.encode()).with("Content-Type", "text/xml")
     }
 
-    fn refuse(&self, refusal: &HttpError) -> Response {
+    fn refuse(&self, error: &HttpError) -> Response {
         self.0.node.gate.wait_if_paused();
-        self.log_invalid(&refusal.why);
-        Response::new(refusal.status, format!("{}\n", refusal.why)).with("Content-Type", "text/plain; charset=utf-8")
+        self.log_invalid(&error.why);
+        Response::new(error.status, format!("{}\n", error.why)).with("Content-Type", "text/plain; charset=utf-8")
     }
 }
 
@@ -98,7 +98,7 @@ impl LabClient<'_> {
 }
 
 /// Converts an XML-RPC call to the equivalent request of the line protocol.
-fn request(call: MethodCall) -> Result<Request, String> {
+fn to_request(call: MethodCall) -> Result<Request, String> {
     match (&*call.method, &*call.params) {
         ("is_leader", []) => Ok(Request::Status),
         ("is_leader", params) => Err(format!("is_leader takes no parameters, got {}", params.len())),

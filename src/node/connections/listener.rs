@@ -33,7 +33,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
     // Every connection not yet identified as a peer holds a clone, so the reference count tracks their number.
     let client_counter = Arc::new(());
     loop {
-        let (stream, from) = match listener.accept() {
+        let (stream, address) = match listener.accept() {
             Ok(accepted) => accepted,
             Err(error) => {
                 // The client has disconnected, or no descriptor is available. Sleep before retrying to avoid spinning.
@@ -48,13 +48,8 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
         };
         node.gate.wait_if_paused();
         conn_id += 1;
-        let conn = Connection {
-            node: node.clone(),
-            budgets: budgets.clone(),
-            stream: Arc::new(stream),
-            address: from,
-            id: conn_id,
-        };
+        let conn =
+            Connection { node: node.clone(), budgets: budgets.clone(), stream: Arc::new(stream), address, id: conn_id };
         let slot = slots.take(&conn.stream);
         let is_full = || Arc::strong_count(&client_counter) > slots.most() + PEER_SLOTS;
         if slot.is_some() && is_full() {
@@ -97,9 +92,9 @@ fn max_clients(open_files: usize) -> usize {
 fn open_files_limit() -> usize {
     let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
-    let soft = line.and_then(|rest| rest.split_whitespace().next()).and_then(|soft| soft.parse().ok());
+    let limit = line.and_then(|rest| rest.split_whitespace().next()).and_then(|word| word.parse().ok());
     // Without /proc, assume the lowest common value: the macOS default of 256.
-    soft.unwrap_or(256)
+    limit.unwrap_or(256)
 }
 
 #[cfg(test)]

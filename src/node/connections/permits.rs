@@ -34,8 +34,8 @@ impl Permits {
     pub fn acquire(self: &Arc<Permits>, timeout: Duration) -> Option<Permit> {
         let mut state = self.lock();
         state.waiters += 1;
-        let freed = self.freed.wait_timeout_while(state, timeout, |state| state.available == 0);
-        let mut state = unpoisoned(freed).0;
+        let result = self.freed.wait_timeout_while(state, timeout, |state| state.available == 0);
+        let mut state = unpoisoned(result).0;
         state.waiters -= 1;
         state.available = state.available.checked_sub(1)?;
         Some(Permit(self.clone()))

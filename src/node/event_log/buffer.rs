@@ -17,13 +17,13 @@ pub struct LineBuffer {
     /// The position of the first byte of `text`.
     start: u64,
     positions: BTreeMap<ReaderId, u64>,
-    last_reader: ReaderId,
+    last_reader_id: ReaderId,
 }
 
 impl LineBuffer {
     pub fn new() -> LineBuffer {
         let text = VecDeque::with_capacity(2 * HISTORY_BYTES);
-        LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader: STDOUT }
+        LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader_id: STDOUT }
     }
 
     /// Appends a line, which must include its newline.
@@ -43,9 +43,9 @@ impl LineBuffer {
             self.remove(oldest);
         }
         let from = if with_history { self.history_start() } else { self.text.len() };
-        self.last_reader += 1;
-        self.positions.insert(self.last_reader, self.start + from as u64);
-        (self.last_reader, self.text.range(from..).filter(|byte| **byte == b'\n').count() as u64)
+        self.last_reader_id += 1;
+        self.positions.insert(self.last_reader_id, self.start + from as u64);
+        (self.last_reader_id, self.text.range(from..).filter(|byte| **byte == b'\n').count() as u64)
     }
 
     pub fn remove(&mut self, watcher: ReaderId) {
@@ -56,7 +56,7 @@ impl LineBuffer {
     /// end of the buffer, or `None` if the reader has been removed.
     pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
         let from = (self.positions.get(&reader)? - self.start) as usize;
-        let to = self.next_line(from + max_bytes);
+        let to = self.next_line_start(from + max_bytes);
         let (front, back) = self.text.as_slices();
         out.extend(&front[from.min(front.len())..to.min(front.len())]);
         out.extend(&back[from.saturating_sub(front.len())..to.saturating_sub(front.len())]);
@@ -70,10 +70,10 @@ impl LineBuffer {
     fn trim(&mut self) {
         let end = self.start + self.text.len() as u64;
         self.positions.retain(|reader, position| *reader == STDOUT || end - *position <= WATCHER_BYTES as u64);
-        let needed = self.positions.values().map(|position| (position - self.start) as usize);
-        let unneeded = needed.fold(self.history_start(), usize::min);
-        self.text.drain(..unneeded);
-        self.start += unneeded as u64;
+        let read_offsets = self.positions.values().map(|position| (position - self.start) as usize);
+        let unneeded_bytes = read_offsets.fold(self.history_start(), usize::min);
+        self.text.drain(..unneeded_bytes);
+        self.start += unneeded_bytes as u64;
         // Release the memory of a past burst.
         if self.text.len() <= HISTORY_BYTES {
             self.text.shrink_to(2 * HISTORY_BYTES);
@@ -81,11 +81,11 @@ impl LineBuffer {
     }
 
     fn history_start(&self) -> usize {
-        self.next_line(self.text.len().saturating_sub(HISTORY_BYTES))
+        self.next_line_start(self.text.len().saturating_sub(HISTORY_BYTES))
     }
 
     /// Returns the index of the first line that starts at or after `at`, or the length of the buffer.
-    fn next_line(&self, at: usize) -> usize {
+    fn next_line_start(&self, at: usize) -> usize {
         (at..self.text.len()).find(|at| *at == 0 || self.text[at - 1] == b'\n').unwrap_or(self.text.len())
     }
 }
@@ -119,10 +119,10 @@ mod tests {
             text.extend(read_all(&mut buffer, reader).unwrap().bytes());
             assert!(text == written.as_bytes());
         }
-        let (late, lines) = buffer.add_watcher(true);
-        let past = read_all(&mut buffer, late).unwrap();
-        assert!(written.ends_with(&format!("\n{past}")) && (HISTORY_BYTES - 500..=HISTORY_BYTES).contains(&past.len()));
-        assert_eq!(past.lines().count() as u64, lines);
+        let (late_watcher, lines) = buffer.add_watcher(true);
+        let tail = read_all(&mut buffer, late_watcher).unwrap();
+        assert!(written.ends_with(&format!("\n{tail}")) && (HISTORY_BYTES - 500..=HISTORY_BYTES).contains(&tail.len()));
+        assert_eq!(tail.lines().count() as u64, lines);
     }
 
     #[test]

@@ -12,32 +12,32 @@ pub struct ClientLineLimiter {
     /// Start of the current one-second window.
     window_start: Duration,
     /// Number of lines in that window, including those over the limit.
-    lines: u32,
+    count: u32,
 }
 
 impl ClientLineLimiter {
     pub fn new(now: Duration) -> ClientLineLimiter {
-        ClientLineLimiter { repeats: Complaints::default(), window_start: now, lines: 0 }
+        ClientLineLimiter { repeats: Complaints::default(), window_start: now, count: 0 }
     }
 
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.
     pub fn filter(&mut self, now: Duration, dedup_key: &str, text: &str) -> Option<String> {
         // A window with too many lines stays open until `due_summaries` has reported their number.
-        if self.lines <= CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
-            (self.window_start, self.lines) = (now, 0);
+        if self.count <= CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
+            (self.window_start, self.count) = (now, 0);
         }
         let text =
-            if self.lines < CLIENT_EVENTS_PER_SECOND { Some(self.repeats.report(now, dedup_key, text)?) } else { None };
-        self.lines += 1;
+            if self.count < CLIENT_EVENTS_PER_SECOND { Some(self.repeats.report(now, dedup_key, text)?) } else { None };
+        self.count += 1;
         text
     }
 
     /// Returns summaries of the suppressed lines whose window has expired.
     pub fn due_summaries(&mut self, now: Duration) -> Vec<String> {
         let mut lines: Vec<_> = self.repeats.overdue(now).collect();
-        if self.lines > CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
+        if self.count > CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
             lines.extend(self.overflow_summary());
-            (self.window_start, self.lines) = (now, 0);
+            (self.window_start, self.count) = (now, 0);
         }
         lines
     }
@@ -45,12 +45,12 @@ impl ClientLineLimiter {
     /// Returns summaries of all suppressed lines, without waiting for their windows to expire.
     pub fn flush(&mut self) -> Vec<String> {
         let lines = self.repeats.flush().collect::<Vec<_>>().into_iter().chain(self.overflow_summary()).collect();
-        self.lines = self.lines.min(CLIENT_EVENTS_PER_SECOND);
+        self.count = self.count.min(CLIENT_EVENTS_PER_SECOND);
         lines
     }
 
     fn overflow_summary(&self) -> Option<String> {
-        let suppressed = self.lines.checked_sub(CLIENT_EVENTS_PER_SECOND).filter(|suppressed| *suppressed > 0)?;
+        let suppressed = self.count.checked_sub(CLIENT_EVENTS_PER_SECOND).filter(|suppressed| *suppressed > 0)?;
         Some(format!("{suppressed} similar answers were not logged"))
     }
 
@@ -68,7 +68,7 @@ mod tests {
         let (mut limiter, millis) = (ClientLineLimiter::new(Duration::ZERO), Duration::from_millis);
         assert!(limiter.filter(millis(10), "0", "x").is_some());
         for number in 1..CLIENT_EVENTS_PER_SECOND {
-            assert!(limiter.filter(millis(10), "0", "x").is_none(), "a line that repeats takes no room from others");
+            assert!(limiter.filter(millis(10), "0", "x").is_none(), "repeats do not count towards the limit");
             assert!(limiter.filter(millis(10), &number.to_string(), "x").is_some());
         }
         assert!(limiter.filter(millis(20), "a", "x").is_none() && limiter.filter(millis(1020), "b", "x").is_none());
@@ -85,8 +85,8 @@ mod tests {
         for dedup_key in [0, 0].into_iter().chain(1..CLIENT_EVENTS_PER_SECOND + 3) {
             limiter.filter(now, &dedup_key.to_string(), "x");
         }
-        let counts = ["x (once more since this was logged last)", "3 similar answers were not logged"];
-        assert_eq!(limiter.flush(), counts);
+        let summaries = ["x (once more since this was logged last)", "3 similar answers were not logged"];
+        assert_eq!(limiter.flush(), summaries);
         assert!(limiter.flush().is_empty() && limiter.due_summaries(Duration::from_secs(60)).is_empty());
     }
 }

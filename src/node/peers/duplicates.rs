@@ -52,19 +52,19 @@ mod tests {
         let mut duplicates = DuplicatePeers::default();
         let mut replace = |closed: bool, age| {
             let (client, server) = connect();
-            let kept = (!closed).then_some(client);
+            let open_client = (!closed).then_some(client);
             if closed {
                 // Wait until the close has arrived.
-                server.peek(&mut [0]).expect("the end");
+                server.peek(&mut [0]).expect("EOF");
             }
-            let found = duplicates.detect(&server, age);
-            drop(kept);
-            found
+            let is_duplicate = duplicates.detect(&server, age);
+            drop(open_client);
+            is_duplicate
         };
-        let young = Duration::from_secs(1);
-        assert_eq!([true, true, true, true].map(|closed| replace(closed, young)), [false; 4]);
-        assert_eq!([false, false, true, false, false].map(|closed| replace(closed, young)), [false; 5]);
-        assert!(replace(false, young), "the third in a row");
+        let short_age = Duration::from_secs(1);
+        assert_eq!([true, true, true, true].map(|closed| replace(closed, short_age)), [false; 4]);
+        assert_eq!([false, false, true, false, false].map(|closed| replace(closed, short_age)), [false; 5]);
+        assert!(replace(false, short_age), "the third consecutive replacement");
         assert!(!replace(false, STABLE_AGE));
     }
 }
