@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-/// During a burst of appends, how long a new commit index may wait for the next entry (`raft/commit_delay.rs`).
+/// During a burst of appends, how long the leader may hold back a new commit index in order to send it with the next
+/// entry (`raft/commit_delay.rs`).
 pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(5);
-/// A burst has more than this many appends, less than [`COMMIT_DELAY`] apart. Interactive use and stories have fewer.
+/// A burst has more than this many appends, less than [`COMMIT_DELAY`] apart. Interactive use and scripted scenarios
+/// stay below this number.
 pub(crate) const BURST_APPENDS: u32 = 16;
 
 /// A burst detector. A burst is a run of more than `threshold` events that are less than `max_gap` apart.
@@ -12,6 +14,7 @@ pub(crate) const BURST_APPENDS: u32 = 16;
 pub(crate) struct Burst {
     threshold: u32,
     max_gap: Duration,
+    /// The number of events in the current run.
     count: u32,
     last_event: Duration,
 }

@@ -1,22 +1,25 @@
 //! Decides when the log is long enough to take a snapshot. The paper (§7) leaves this open.
 
-/// A snapshot is due when the log is this many times as large as the last snapshot. Snapshots are written in full, so a
-/// ratio of 2 writes 1.5 snapshot bytes per log byte, and a ratio of 1 would write 2.
+/// A snapshot is due when the log is this many times as large as the last snapshot. Each snapshot rewrites the previous
+/// one plus the log. A ratio of 2 therefore writes 1.5 snapshot bytes per log byte, and a ratio of 1 would write 2.
 const LOG_TO_SNAPSHOT_RATIO: u64 = 2;
 
 /// Multiplies the log size limit while a follower is receiving the last snapshot, because a new snapshot would restart
 /// the transfer.
 const TRANSFER_LIMIT_FACTOR: u64 = 4;
 
-/// Appended strings are never deleted, so every snapshot contains all of them, and is hardly smaller than a log of long
-/// strings. Once they reach this size, a snapshot is taken only if the files are over a quarter larger than the
-/// strings.
+/// The total size of the appended strings from which a snapshot must free enough space (see [`frees_enough`]).
+///
+/// Strings are never deleted, so every snapshot contains all of them. If they are long, a snapshot is hardly smaller
+/// than the log that it replaces. From this size on, a snapshot is therefore taken only if the files on disk are more
+/// than 25% larger than the strings.
 const LARGE_STATE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns whether a snapshot would free enough space to be worth writing. `stored_bytes` is the size of the log plus
 /// the last snapshot, and `string_bytes` the size of the appended strings.
 ///
-/// If not, the log is only rotated, because startup reads one file at a time into memory.
+/// If it would not, the caller skips the snapshot but still starts a new log file. This keeps the files small, which
+/// matters because startup reads each file into memory.
 pub fn frees_enough(stored_bytes: u64, string_bytes: u64) -> bool {
     string_bytes < LARGE_STATE_BYTES || stored_bytes.saturating_sub(string_bytes) > string_bytes / 4
 }
@@ -24,8 +27,8 @@ pub fn frees_enough(stored_bytes: u64, string_bytes: u64) -> bool {
 /// The growth of the log on disk, and its configured limit.
 #[derive(Clone, Copy, Debug)]
 pub struct LogFiles {
-    /// Bytes written since the log was last rotated. After a failed or skipped snapshot, the log must grow by the same
-    /// amount again, so a full disk does not cause constant retries.
+    /// Bytes written since the last new log file was started. A failed or skipped snapshot also resets this count, so a
+    /// full disk does not cause constant retries.
     pub grown_bytes: u64,
     /// The log is compacted only if it is larger than this, in bytes.
     pub limit: u64,
@@ -33,7 +36,8 @@ pub struct LogFiles {
 
 impl LogFiles {
     /// Returns whether a snapshot is due. `snapshot_bytes` is the size of the last snapshot, and `is_sending` is true
-    /// while a follower is receiving it. A new snapshot would remove `committed` of the log's `entries`.
+    /// while a follower is receiving it. `entries` is the number of entries in the log, and `committed` is how many of
+    /// them are committed. A new snapshot would remove the committed ones.
     pub fn is_snapshot_due(&self, snapshot_bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool {
         let limit = self.limit.max(LOG_TO_SNAPSHOT_RATIO * snapshot_bytes);
         let factor = if is_sending { TRANSFER_LIMIT_FACTOR } else { 1 };

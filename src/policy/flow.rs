@@ -1,4 +1,7 @@
 //! Flow control for replication: limits the size of a message, and the data in flight to each follower.
+//!
+//! A batch is the entries in one AppendEntries message. A probe is an AppendEntries that the leader sends to find where
+//! the follower's log diverges from its own.
 
 use std::collections::VecDeque;
 
@@ -7,8 +10,8 @@ use crate::types::{Entry, Index};
 
 /// The lower bound of the batch size limit, which shrinks when a connection fails during a large message.
 const MIN_BATCH_BYTES: usize = 16 * 1024;
-/// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. A probe only finds
-/// where the logs diverge, so its entries may be wasted, and a large message could break a weak link.
+/// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. The follower may
+/// reject a probe, which wastes its entries, and a large message could make an unreliable connection fail.
 const MAX_PROBE_BYTES: usize = MIN_BATCH_BYTES;
 /// The limits for unacknowledged data per follower.
 const MAX_INFLIGHT_MESSAGES: usize = 64;
@@ -17,7 +20,8 @@ const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum number of committed entries to apply per step. Applying this many takes a few milliseconds.
 const MAX_APPLIED: Index = 10_000;
 
-/// Limits for one step of the algorithm. Tests lower them, so that a few entries need many messages and steps.
+/// Size limits for replicating and applying entries. Tests lower them, so that even a few entries need many messages
+/// and many steps of the algorithm.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
     /// The maximum number of entries per message.
@@ -59,6 +63,7 @@ impl Default for Flow {
 }
 
 impl Flow {
+    /// Records an in-flight message of size `bytes` whose last entry has the index `last`.
     pub fn sent(&mut self, last: Index, bytes: usize) {
         self.inflight.push_back((last, bytes));
         self.inflight_bytes += bytes;
@@ -82,16 +87,18 @@ impl Flow {
         self.batch_limit = (2 * self.batch_limit).min(MAX_APPEND_BYTES);
     }
 
-    /// Halves the batch size limit, after a message was lost. It may have been too large for the link.
+    /// Halves the batch size limit after a message was lost, because the message may have been too large for the link.
     pub fn shrink_batch_limit(&mut self) {
         self.batch_limit = (self.batch_limit / 2).max(MIN_BATCH_BYTES);
     }
 
+    /// Returns whether another message may be sent. The limit on in-flight bytes shrinks with the batch size limit.
     pub fn has_room(&self, window: Window) -> bool {
         self.inflight.len() < window.messages
             && self.inflight_bytes < self.batch_limit * (MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES)
     }
 
+    /// Returns the maximum size of the next snapshot chunk.
     pub fn chunk_bytes(&self, window: Window) -> usize {
         window.chunk_bytes.min(self.batch_limit)
     }

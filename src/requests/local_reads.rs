@@ -1,8 +1,9 @@
 //! Serves `local` reads, which a node answers in any role and without a majority.
 //!
-//! After a restart, the store stays at the snapshot until a leader sends its commit index. A local read must still see
-//! later entries, so it uses a copy of the store with all entries known to be committed. The store itself, and
-//! therefore snapshots and sessions, follows only the commit index.
+//! After a restart, the store (the state machine) stays at the snapshot until a leader sends its commit index. The node
+//! may know from before the restart that later entries are committed, and a local read must see them. It therefore
+//! reads from a copy of the store to which those entries are applied. The store itself advances only with the commit
+//! index, so snapshots and client sessions are not affected.
 
 use std::iter;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use crate::raft::Raft;
 use crate::store::Store;
 use crate::wire::client::{Answer, Request};
 
+/// The state for serving `local` reads.
 #[derive(Default)]
 pub struct LocalReads {
     /// A copy that is ahead of the store, created on demand. It shares all strings with the store.
@@ -19,7 +21,8 @@ pub struct LocalReads {
 }
 
 impl LocalReads {
-    /// Returns the reply to a local `log`, `get` or `keys`. For `since_contact`, see [`questions::page`].
+    /// Returns one page of the response to a local `log`, `get` or `keys`, as lines (`Answer`s). `since_contact` is the
+    /// time since the last contact with a leader or, on a leader, with a majority.
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
         if let Some(reason) = raft.local_read_error() {
             return Box::new(iter::once(Answer::not_ready(&reason)));

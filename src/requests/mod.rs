@@ -1,12 +1,15 @@
-//! Tracks client requests and builds their responses. This module does no I/O, so the node, `client play` and the
-//! simulation all use it.
+//! Tracks client requests and builds their responses. This module does no I/O, so the real node, the simulated cluster
+//! of `client play`, and the simulation tests all use it.
 //!
 //! A write is answered once it is committed and applied. A read is answered once a majority has confirmed that this
 //! node is the leader (thesis §6.4), unless it is `local`.
 //!
-//! [`Requests`] holds the pending requests and turns the algorithm's results into responses. [`questions`] builds
-//! responses from this node's own state, `local_reads` provides the state for `local` reads, and [`slow_disk`] handles
-//! requests during a slow sync.
+//! [`Requests`] holds the pending requests and turns the Raft algorithm's results into responses. [`questions`] builds
+//! responses to queries from this node's own state, `local_reads` provides the state for `local` reads, and
+//! [`slow_disk`] handles requests during a slow disk sync.
+//!
+//! An `Answer` is one line of a response. A `Token` identifies a pending request. A session is a numbered sequence of
+//! one client's writes, which lets the state machine detect retries.
 
 pub(crate) mod local_reads;
 pub mod questions;
@@ -42,7 +45,7 @@ struct Pending<C> {
     since: Duration,
 }
 
-/// Where a submitted request must be handled.
+/// The routing decision for a submitted request, returned by [`Requests::submit`].
 pub enum Asked<C> {
     /// Pass this input to the algorithm. The request is now pending.
     Algorithm(Input),
@@ -54,12 +57,13 @@ pub enum Asked<C> {
 pub struct Response<C> {
     pub client: C,
     pub request: Request,
+    /// The line to send to the client.
     pub answer: Answer,
-    /// The line to log, if any. A committed entry needs none, because every node logs its result.
+    /// The line for the node's log output, if any. A committed entry needs none, because every node logs its result.
     pub line: Option<ClientLine>,
 }
 
-/// A CLIENT line for the log output.
+/// A line of log output with the event type CLIENT, which reports the outcome of a request.
 pub struct ClientLine {
     /// The deduplication key. Lines with the same key are counted instead of repeated.
     pub about: String,
@@ -67,6 +71,7 @@ pub struct ClientLine {
 }
 
 impl<C> Pending<C> {
+    /// Builds the response. If there is an `outcome` text, the response includes a line of log output that shows it.
     fn respond(self, answer: Answer, outcome: Option<String>) -> Response<C> {
         let line = outcome.map(|outcome| {
             let text = format!("{} {outcome}", describe(&self.request));
@@ -133,8 +138,9 @@ impl<C> Requests<C> {
         Some(pending.respond(answer, None))
     }
 
-    /// Removes and returns a read that a majority has confirmed. All entries committed before the read must be applied.
-    /// The caller then answers it with [`questions::page`].
+    /// Removes and returns a pending read, once a majority has confirmed this node's leadership. The caller then
+    /// answers it with [`questions::page`]. All entries that were committed before the read arrived must already be
+    /// applied.
     pub fn confirmed(&mut self, token: Token) -> Option<(Request, C)> {
         self.pending.remove(&token).map(|pending| (pending.request, pending.client))
     }

@@ -1,4 +1,7 @@
-//! Builds the responses to queries from a node's own state: its status, a new session, or a page of strings or keys.
+//! Builds the responses to queries from a node's own state: its status, a new client session, or a page of strings or
+//! keys.
+//!
+//! An `Answer` is one line of a response. `Seen` tells the client how up to date the result of a read is.
 
 use std::iter;
 use std::time::Duration;
@@ -19,12 +22,17 @@ pub struct Metrics {
     /// Time since the last contact with a leader or, on a leader, with a majority.
     pub heard: Option<Duration>,
     pub uptime: Duration,
+    /// The size on disk of the log that no snapshot covers yet.
     pub log_bytes: u64,
+    /// The number of log syncs since startup.
     pub syncs: u64,
+    /// The number of messages sent to peers since startup.
     pub sent: u64,
     pub sent_bytes: u64,
+    /// The number of entries written to the log since startup.
     pub entries: u64,
     pub entries_per_second: u64,
+    /// The recent peak number of messages and requests queued for one iteration of the raft loop.
     pub queue: u64,
 }
 
@@ -60,8 +68,10 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
     }
 }
 
-/// Lists the untrusted nodes with a one-word reason each. For this node, a missing entry takes precedence over any
-/// reason except `OtherCluster`.
+/// Lists the nodes whose data directories this node does not trust, each with a one-word reason.
+///
+/// This node lists itself with `MISSING_ENTRY` while it waits for a committed entry that it has lost. That reason
+/// replaces any other reason for this node, except `OtherCluster`.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     let (own_id, nodes) = (raft.hello().node, raft.untrusted());
     let lacks_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
@@ -70,7 +80,8 @@ fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     others.chain(lacks_entry.then_some((own_id, MISSING_ENTRY))).map(|(id, label)| (id, label.to_owned())).collect()
 }
 
-/// Returns the response to `session`. `applied` is the last applied index, and `nonce` is a random number.
+/// Returns the response to `session`: the ID of a new session, under which a client numbers its writes so that retries
+/// are detected. The ID consists of the last applied index and a random `nonce`.
 pub fn session(applied: Index, nonce: u64) -> Answer {
     Answer::Session(ClientId { born: applied, nonce })
 }

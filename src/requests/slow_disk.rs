@@ -1,15 +1,16 @@
 //! Keeps a node responsive while its raft loop waits for a slow disk, and reports such a disk.
 //!
-//! The loop publishes its status before each sync. If the sync is slow, connection threads reply from that copy, so
-//! clients can tell a slow node from a frozen one.
+//! The loop publishes a copy of the node's status before each disk sync. If the sync is slow, connection threads reply
+//! from that copy, so clients can tell a slow node from a frozen one.
 
 use std::time::Duration;
 
 use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
-/// Timeout for a sync, after which `status`, `session` and `faults` are answered without the raft loop.
+/// The time after which a running sync stops blocking the client requests `status`, `session` and `faults`. From then
+/// on, they are answered without the raft loop.
 pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
-/// Minimum interval between DISK lines about a slow sync.
+/// The minimum interval between warnings about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The sync in progress, if any: its start time, and the node's status before it.
@@ -17,8 +18,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub struct CurrentSync(Option<(Duration, NodeStatus)>);
 
 impl CurrentSync {
-    /// Records the start of a sync. Clients may see `status` before the sync completes, so it must describe the durable
-    /// state from before the step.
+    /// Records the start of a sync. Clients may see `status` before the sync completes, so it must describe only state
+    /// that is already durable, without the changes being synced.
     pub fn begin(&mut self, now: Duration, status: NodeStatus) {
         self.0 = Some((now, status));
     }
@@ -39,13 +40,14 @@ impl CurrentSync {
     pub fn status(&self, now: Duration) -> Option<NodeStatus> {
         let elapsed = self.elapsed(now);
         let (_, status) = self.0.as_ref().filter(|_| elapsed >= SYNC_PATIENCE)?;
-        // A single node is always in contact with a majority.
+        // `heard` is the time since the last contact with a leader or a majority, so it grows during the sync. The
+        // exception is a single-node cluster, whose node is a majority by itself.
         let heard = status.heard.map(|heard| if status.size > 1 { heard + elapsed } else { heard });
         Some(NodeStatus { heard, uptime: status.uptime + elapsed, ..status.clone() })
     }
 }
 
-/// Rate-limits the DISK lines that warn about slow syncs.
+/// Rate-limits the warnings about slow syncs in the log output.
 #[derive(Default)]
 pub struct SlowSyncWarning {
     /// The duration of the longest slow sync not yet logged.

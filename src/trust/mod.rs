@@ -4,15 +4,18 @@
 //! that restarts with an empty disk has forgotten its votes and entries. If its peers still trusted it, it could vote
 //! twice in one term, or help a majority to lose committed entries (rethinkdb #5289).
 //!
-//! **Registration.** Each data directory has a random disk id. These ids are replicated through the log, like a
-//! configuration (thesis §4.1). The no-op entry at the start of a term registers every disk that the leader knows and
-//! that is not yet registered. From then on, a node is trusted only with its registered disk. Messages from an
-//! untrusted process change no persistent state, and the process is forgotten when its connection closes.
+//! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
+//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1). The
+//! no-op entry at the start of a term registers every disk that the leader knows and that is not yet registered
+//! (`Command::Names`). From then on, a node is trusted only if it presents its registered disk. Messages from an
+//! untrusted process change no persistent state. The process is sent a *refusal* that names the registered disk, and is
+//! forgotten when its connection closes.
 //!
-//! **Readmission.** A Readmit entry replaces a lost disk. It is committed by a majority that excludes the affected
-//! node. That majority has every committed entry, and a candidate without the Readmit can no longer win. While the
-//! entry is uncommitted, a node that has it trusts neither the new disk nor the old one, which might still be restored.
-//! Once it is committed, the new disk is trusted, but its votes count only in later terms.
+//! **Readmission.** A Readmit entry registers a new disk in place of a lost one. It is committed by a majority that
+//! excludes the affected node. That majority has every committed entry, and a candidate without the Readmit can no
+//! longer win. While the entry is uncommitted, a node that has it trusts neither the new disk nor the old one (the old
+//! one might still be restored). Once it is committed, the new disk is trusted, but its votes count only in later
+//! terms. The `since` of a disk is the id of its Readmit entry, or zero if there is none.
 //!
 //! Like the `raft` module that calls it, this module does no I/O.
 
@@ -36,7 +39,7 @@ pub struct Trust {
     /// This node's initial hello, without the cluster id and readmission that it learns from the log.
     local: Hello,
     rules: &'static dyn TrustRules,
-    /// The cluster id and the trusted disks, according to the committed entries. Also stored on disk.
+    /// The cluster id and the registered disks, according to the committed entries. This is persistent state.
     identity: Identity,
     /// The hellos of the connected peers that this node does not trust.
     untrusted: BTreeMap<NodeId, Hello>,
@@ -53,8 +56,8 @@ pub enum Standing {
     Trusted,
     /// The sender is trusted, and replaces an earlier process of that node. Replies to the earlier one must be dropped.
     Replaced,
-    /// The sender is not trusted. The caller logs the error `complaint`, and sends a refusal with the sender's
-    /// registered disk, `refuse`. Either step is skipped if its field is `None`.
+    /// The sender is not trusted. `complaint` is an error message for the caller to log. `refuse` is the sender's
+    /// registered disk, which the caller sends back in a refusal. Either step is skipped if its field is `None`.
     Untrusted { complaint: Option<String>, refuse: Option<DiskId> },
 }
 
@@ -87,14 +90,14 @@ impl Trust {
         &self.identity
     }
 
-    /// Returns the disk in the peer's latest trusted hello, if any. Replies are addressed to the process with this
+    /// Returns the disk with which the peer was last trusted, if any. Replies are addressed to the process with this
     /// disk.
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// Returns the peer's disk, or `None` if the peer is not trusted. An untrusted disk is logged in an ERROR line
-    /// instead.
+    /// Returns the peer's disk for display, or `None` if the peer is not currently trusted. An untrusted disk is shown
+    /// only in an ERROR line.
     pub fn trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).filter(|_| !self.untrusted.contains_key(&peer)).map(|hello| hello.disk.id)
     }
@@ -106,7 +109,8 @@ impl Trust {
         let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::shown_term), log) else {
             self.untrusted.remove(&node);
             let prev = self.last_hello.get(&node).copied();
-            // A peer has two connections, so its hello from before a readmission may arrive after the new one.
+            // A peer has two connections, so its hello from before a readmission may arrive after the new one. Keep the
+            // newer hello.
             let newer = prev.filter(|prev| prev.disk.id == from.disk.id && prev.disk.since > from.disk.since);
             self.last_hello.insert(node, newer.unwrap_or(*from));
             if prev.is_none_or(|prev| prev.disk.id == from.disk.id) {
@@ -130,11 +134,11 @@ impl Trust {
         self.refused_by.remove(&peer);
     }
 
-    /// Handles a refusal from the peer `by`, which expects this node to have `disk`. Returns the message to log and
-    /// whether this node must wait instead of voting, or `None` if the refusal is ignored.
+    /// Handles a refusal from `peer`, which expects this node to have `disk`. Returns `None` if the refusal is ignored.
+    /// Otherwise returns the message to log, and whether this node must stop voting and starting elections.
     ///
-    /// Only a node that has no cluster id yet waits. If it did not, two nodes that have lost their disks could form a
-    /// new cluster next to the old one.
+    /// Only a node that has no cluster id yet must stop. If it did not, two nodes that have lost their disks could form
+    /// a new cluster next to the old one.
     pub fn on_refusal(&mut self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
         let Hello { node, disk: Disk { id: local, .. }, .. } = self.local;
         if disk == local || self.self_distrust_reason(log).is_some() {
@@ -153,8 +157,8 @@ impl Trust {
         Some((text, true))
     }
 
-    /// Checks whether this node may vote in `term`, for itself or for another node. After losing its disk, a node does
-    /// not know which votes it has already cast.
+    /// Checks whether this node may vote in `term`, for itself or for another node. A node that has lost its disk does
+    /// not know which votes it has already cast, so it may vote only in terms after its readmission.
     pub fn may_vote_in(&self, term: Term, log: &DiskEntries) -> Result<(), Reason> {
         if self.self_distrust_reason(log).is_some() {
             return Err(Reason::OtherDisk);
@@ -167,21 +171,24 @@ impl Trust {
         if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
     }
 
-    /// Returns whether this node's own log or its leader rejects its disk. If there is no leader, any peer's refusal
-    /// counts.
+    /// Returns whether this node's disk is untrusted according to its own log, or was refused by the leader. If there
+    /// is no leader, any peer's refusal counts.
     pub(crate) fn is_rejected(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
         let is_relevant = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
         self.self_distrust_reason(log).is_some() || self.refused_by.iter().any(is_relevant)
     }
 
-    /// Returns whether a vote from this peer counts in `term`. This is a redundant safety check: a node that knows of a
-    /// readmission has already reached that term, so it campaigns only in later terms.
+    /// Returns whether a vote from this peer counts in `term`. It does not if the peer was readmitted in `term` or
+    /// later.
+    ///
+    /// This is a redundant safety check. A candidate that knows of a readmission has already reached the term of the
+    /// Readmit entry, so its elections are in later terms anyway.
     pub fn vote_counts(&self, from: NodeId, term: Term) -> bool {
         self.identity.since(from).term < term
     }
 
-    /// Returns the disk with which the peer was readmitted. `None` if it never was, or its vote does not count in
-    /// `term`.
+    /// Returns the disk with which the peer was readmitted. Returns `None` if the peer was never readmitted, or if its
+    /// vote does not count in `term`.
     pub fn readmitted_with(&self, peer: NodeId, term: Term) -> Option<DiskId> {
         let disk = self.identity.disks.get(&peer).filter(|disk| disk.since > EntryId::ZERO)?;
         self.vote_counts(peer, term).then_some(disk.id)
@@ -199,6 +206,8 @@ impl Trust {
         let mut disks: BTreeMap<_, _> = known.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
         let is_first = cluster.is_none();
         if is_first {
+            // With a log from data format 1, the identity also has disks that were only seen in hellos. Register them
+            // too.
             let seen_disks = self.identity.disks.iter().filter(|(_, disk)| disk.since == EntryId::ZERO);
             disks.extend(seen_disks.map(|(node, disk)| (*node, disk.id)));
         }
@@ -261,6 +270,7 @@ impl Trust {
         nodes.filter_map(|node| Some((node, reason(node)?))).collect()
     }
 
+    /// Returns the error message to log about the untrusted sender `from`.
     fn untrusted_error(&self, from: &Hello, reason: Distrust, log: &DiskEntries) -> String {
         let (node, disk) = (from.node, from.disk.id);
         let unknown = format!("{node} connected with unknown disk {disk}");
@@ -278,7 +288,7 @@ impl Trust {
     fn lost_majority_error(&self, log: &DiskEntries) -> Option<String> {
         let size = self.local.size as usize;
         (size - self.untrusted.len() < majority(size)).then(|| {
-            // The old disk of a node that is being readmitted is not trusted any more.
+            // Do not suggest restoring the old disk of a node that is being readmitted: that disk is no longer trusted.
             let readmitted = self.pending_readmit_node(log);
             let restorable = self.untrusted.keys().filter(|node| Some(**node) != readmitted);
             let restorable: Vec<String> = restorable.map(NodeId::to_string).collect();
@@ -314,8 +324,8 @@ impl Trust {
         log.values().rev().find(|entry| self.readmit_target(entry) == Some(node)).map(|entry| entry.id)
     }
 
-    /// Returns the node that has an uncommitted Readmit entry. As with membership changes (thesis §4.1), there is at
-    /// most one: with two untrusted nodes, too few might remain to commit either entry.
+    /// Returns the node that an uncommitted Readmit entry readmits, if any. As with membership changes (thesis §4.1),
+    /// only one may be in progress. With two nodes excluded, too few might remain to commit either entry.
     fn pending_readmit_node(&self, log: &DiskEntries) -> Option<NodeId> {
         log.values().find_map(|entry| self.readmit_target(entry))
     }
@@ -332,18 +342,19 @@ impl Trust {
         self.distrust_reason(&self.hello(), 0, log)
     }
 
-    /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the latest term of which the
-    /// sender's log is known to have an entry, or 0.
+    /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the term of the newest entry
+    /// that the sender is known to have, or 0.
     fn distrust_reason(&self, hello: &Hello, log_term: Term, log: &DiskEntries) -> Option<Distrust> {
         if hello.cluster.is_some_and(|theirs| self.identity.cluster.is_some_and(|ours| ours != theirs)) {
             return Some(Distrust::OtherCluster);
         }
-        // The sender may learn before this node that its Readmit is committed. A sender without a cluster id has no
-        // committed entries, so its claim is ignored.
+        // The sender may learn before this node that its Readmit is committed, and then says so in its hello. Ignore
+        // this if the sender has no cluster id, because such a sender has no committed entries.
         let claimed_readmit = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
-        // If the sender has an entry of a later term than the Readmit, its log lacks the Readmit (otherwise it would
-        // distrust itself), which means that the Readmit was never committed. This node must accept the sender's
-        // messages, or it would keep the stale Readmit forever.
+        // A pending Readmit is also resolved if the sender has an entry of a later term. A sender with the uncommitted
+        // Readmit in its log would distrust itself, so this sender's log lacks it. A log with a later term lacks it
+        // only if it was never committed. This node must then accept the sender's messages, or it would keep the stale
+        // Readmit forever.
         let is_resolved = |readmit: EntryId| claimed_readmit >= readmit || log_term > readmit.term;
         if self.pending_readmit_id(hello.node, log).is_some_and(|readmit| !is_resolved(readmit)) {
             return Some(Distrust::BeingReadmitted);
@@ -355,14 +366,15 @@ impl Trust {
         }
     }
 
-    /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. Until
-    /// then, the node does not vote.
+    /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. In
+    /// both cases, the node does not vote yet.
     fn awaiting_readmit(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
         let since = self.identity.since(node);
         let awaiting_readmit = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
         (self.pending_readmit_id(node, log).is_some() || awaiting_readmit).then_some(Distrust::BeingReadmitted)
     }
 
+    /// Returns `NotNamed` if no committed entry has registered the node's disk yet.
     fn check_registered(&self, node: NodeId) -> Option<Distrust> {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
     }

@@ -1,9 +1,14 @@
 //! Finds contradictions in the log output of one cluster.
 //!
-//! The audit tracks each process separately: its term, last entry, commit index and received votes. Statements about a
-//! term, entry or disk go into shared tables (`Terms`, `CrossChecks`), so lines of different processes may arrive in
-//! any order. Timestamps and free text are never used as evidence. After a violation or a gap in the lines, the audit
-//! discards most of its state for that process and rebuilds it from the following lines.
+//! A process is one run of a node, from its START line to its exit. The audit tracks each process separately: its term,
+//! last entry, commit index and received votes. Statements about a term, entry or disk go into shared tables (`Terms`,
+//! `CrossChecks`), so lines of different processes may arrive in any order. Timestamps and free text are never used as
+//! evidence. After a violation or a gap in the lines, the audit discards most of its state for that process and
+//! rebuilds it from the following lines.
+//!
+//! A `Fact` is the payload of a log line, and a `Span` is the range of entries that a line shows. In a `Fact`, `pre`
+//! means pre-vote, `why` is the reason, and `sum` is the checksum of the replicated log. A disk is a node's data
+//! directory: it has a random ID, and outlives the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +28,10 @@ struct ProcessState {
     last_line: SharedEvent,
     /// Whether lines are missing after `last_line`.
     has_gap: bool,
-    /// Whether no line is missing since this disk entered the current term. If so, unlogged events did not happen.
+    /// Whether the audit has seen all of the node's lines since it entered the current term on this disk. If so, an
+    /// event without a line did not happen.
     is_term_complete: bool,
+    /// The last entry of the replicated log.
     log_end: Option<EntryId>,
     snapshot_index: Option<Index>,
     commit_index: Option<Index>,
@@ -41,6 +48,7 @@ struct ProcessState {
 /// Checks the log lines of one cluster for violations, one line at a time.
 #[derive(Debug, Default)]
 pub struct Audit {
+    /// The number of nodes in the cluster, once a line has shown it.
     size: Option<u64>,
     terms: Terms,
     cross_checks: CrossChecks,
@@ -72,13 +80,14 @@ impl ProcessState {
         }
     }
 
-    /// Discards everything except the disk, the START line, the term and `max_commit`.
+    /// Discards all state except `disk`, `start_line`, `last_line` and `max_commit`.
     fn reset(&mut self) {
         let (start_line, max_commit) = (self.start_line.take(), self.max_commit.take());
         *self = ProcessState { start_line, max_commit, ..ProcessState::new(self.disk, &self.last_line) };
     }
 
-    /// Returns the peer's disk, if known, for attributing a vote or replica that this process counts.
+    /// Returns the disk of the connected `peer`, if known. A vote or acknowledgement from the peer is attributed to
+    /// that disk.
     fn disk_of(&self, peer: NodeId) -> Option<PeerDisk> {
         match self.start_line.as_ref().map(|line| &line.fact) {
             Some(Fact::Start { disk: None, .. }) => Some(PeerDisk::Unspecified),
@@ -94,7 +103,7 @@ impl ProcessState {
     }
 }
 
-/// Creates a violation that `line` shows by itself.
+/// Creates a violation for which `line` is the only evidence.
 fn violation(property: Property, line: &SharedEvent, why: String) -> Violation {
     Violation { property, earlier: None, event: line.clone(), why }
 }
@@ -216,6 +225,7 @@ impl Audit {
         DiskKey::Unnamed(self.unnamed_disks)
     }
 
+    /// Records the vote that `line` casts, mentions or counts, and checks it against the other votes of the term.
     fn check_vote(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Option<Violation> {
         match &line.fact {
             Fact::VotedForItself { size, .. } => {
@@ -321,6 +331,7 @@ impl Audit {
         violations.into_iter().flatten().collect()
     }
 
+    /// Checks that the appended entries directly follow the last entry of the node's log.
     fn check_append(
         &mut self,
         line: &SharedEvent,
@@ -341,6 +352,7 @@ impl Audit {
         if span.first.term == end.term { None } else { self.terms.record_start(line, span.first, end) }
     }
 
+    /// Checks that the node may remove the entries from `first` to `last`.
     fn check_truncate(
         &mut self,
         line: &SharedEvent,
@@ -362,6 +374,7 @@ impl Audit {
         (first.term == line.term).then(|| violation(Property::LogMatching, line, why))
     }
 
+    /// Counts one check for each property that applies to `line`.
     fn count_checks(&mut self, line: &Event) {
         let is_leader = line.role == Role::Leader;
         let properties: &[Property] = match &line.fact {
@@ -413,7 +426,8 @@ fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violatio
         if let Some((committed, line)) = before.max_commit.as_ref().filter(|(committed, _)| *committed > last.index) {
             return report(line, format!("its log ends at {last}, but it had committed entry {committed}"));
         }
-        // Only the leader of a later term could have truncated this entry.
+        // An entry of the term in which the node restarts must still be there. Only the leader of a later term could
+        // have truncated it.
         let end = before.log_end.filter(|end| end.term == start.term && end.index > last.index)?;
         report(&before.last_line, format!("its log ends at {last}, but {end} of the current term was on its disk"))
     };

@@ -1,8 +1,11 @@
-//! Checks a node's claims about a peer against the peer's own lines: that the peer voted for it (§5.2), or stored an
-//! entry (§5.3).
+//! Checks each node's claims about a peer against the peer's own log output. A claim is a line that says that the peer
+//! voted for the node (§5.2), or that the peer stored an entry (§5.3).
 //!
-//! An unlogged vote counts as never cast only if the peer's lines are complete from the start of that term until a
-//! later term.
+//! The peer's output may have gaps. A vote without a line therefore counts as never cast only if the peer's lines are
+//! complete from the start of that term until a later term.
+//!
+//! A disk is a node's data directory, which has a random ID. A node logs its own disk ID in its START line, and a
+//! peer's disk ID in a PEER line when they connect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,12 +17,13 @@ use crate::types::{DiskId, EntryId, NodeId, Term};
 /// Identifies the disk of a process. Votes and entries are persistent, so they are tracked per disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskKey {
+    /// The disk ID from the process's START line.
     Named(DiskId),
-    /// A number assigned by the audit, for a process whose lines contain no disk ID.
+    /// A number assigned by the checker, for a process whose lines contain no disk ID.
     Unnamed(u64),
 }
 
-/// A vote. A candidate's vote for itself also represents its candidacy.
+/// A vote. A candidate's vote for itself also records that it was a candidate, and where its log ended.
 #[derive(Debug)]
 struct Vote {
     candidate: NodeId,
@@ -71,10 +75,13 @@ impl Claim {
     }
 }
 
+/// The votes, term changes and claims of all nodes.
 #[derive(Debug, Default)]
 pub struct CrossChecks {
     votes: BTreeMap<(DiskKey, Term), Vote>,
+    /// Each candidate's disk, and its vote for itself.
     candidates: BTreeMap<(NodeId, Term), (DiskKey, Vote)>,
+    /// Keyed by the disk and the old term.
     term_changes: BTreeMap<(DiskKey, Term), TermChange>,
     vote_claims: Vec<Claim>,
     /// The last entry that each term's leader counts as replicated on each peer and disk.
@@ -93,7 +100,8 @@ impl CrossChecks {
     ) -> Option<Violation> {
         if candidate == line.node {
             let candidacy = Vote { candidate, candidate_disk, log_end, line: line.clone() };
-            // Candidacies from two disks are ambiguous: no line shows which one a voter meant.
+            // If the node was a candidate with two different disks in this term, no line shows which of the two logs a
+            // voter compared. Clear `log_end`, which disables the up-to-date check.
             let known = self.candidates.entry((candidate, line.term)).or_insert((disk, candidacy));
             known.1.log_end = known.1.log_end.filter(|_| known.0 == disk);
         }
@@ -115,7 +123,8 @@ impl CrossChecks {
     fn check_up_to_date(&self, vote: &Vote, term: Term) -> Option<Violation> {
         let (disk, candidate) = self.candidates.get(&(vote.candidate, term))?;
         // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
-        // an empty disk. Only check the vote if the voter was connected to this disk.
+        // an empty disk. The vote may then be for the other candidacy, so check it only if the voter was connected to
+        // the disk of the recorded candidacy.
         if matches!(disk, DiskKey::Named(disk) if vote.candidate_disk != Some(*disk)) {
             return None;
         }
@@ -158,6 +167,7 @@ impl CrossChecks {
         stale_candidates.chain(vote_violations).chain(replica_violations).collect()
     }
 
+    /// Checks that the voter's own lines do not rule out the claimed vote.
     fn check_vote_claim(&self, disk: DiskKey, Claim { peer: voter, line, .. }: &Claim) -> Option<Violation> {
         let term = line.term;
         if let Some(vote) = self.votes.get(&(disk, term)) {
@@ -172,6 +182,7 @@ impl CrossChecks {
         Some(contradiction(&change.line, Property::ElectedByMajority, line, why))
     }
 
+    /// Checks that the follower's own lines do not rule out that it stored `last` in the leader's term.
     fn check_replica_claim(
         &self,
         terms: &Terms,

@@ -1,5 +1,7 @@
-//! Checks a leader's own lines: it must send heartbeats (§5.2), and commit only entries that a majority has stored
+//! Checks a leader's own log output: it must send heartbeats (§5.2), and commit only entries that a majority has stored
 //! (§5.3, §5.4.2).
+//!
+//! A `Fact` is the payload of a log line, and a `Span` is the range of entries that a line shows.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use super::terms::contradiction;
 use crate::event::{Fact, Span};
 use crate::types::{DiskId, Index, NodeId, majority};
 
-/// A node's connected peers, each with the disk ID from its PEER line, if any.
+/// A node's connected peers. Each has the ID of its data directory, if the PEER line for the connection shows one.
 pub type ConnectedPeers = BTreeMap<NodeId, Option<DiskId>>;
 
 /// The state of a leader, reconstructed from its lines since the election.

@@ -1,4 +1,4 @@
-//! The properties that are checked, and their violations.
+//! The Raft properties that `client verify` checks in the nodes' log output, and their violations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crate::event::Event;
 use crate::text::str_enum;
 
-/// A parsed log line, shared between the audit's tables.
+/// A parsed line of log output, shared between the checker's tables.
 pub(super) type SharedEvent = Arc<Event>;
 
 str_enum! {
-    /// A property that the log output is checked for. Its text uses the lab's wording.
+    /// A property that the log output is checked for. The string after each variant is its description in reports, in
+    /// the wording of the lab's assignment.
     Property:
     /// A node votes for at most one candidate per term, even across restarts (§5.2).
     OneVote "one vote per node and term (§5.2)",
@@ -26,7 +27,8 @@ str_enum! {
     LogMatching "equal entries come after equal logs (§5.3)",
     /// A leader never removes or replaces entries of its log, it only appends (§5.3).
     LeaderAppendOnly "a leader only appends to its log (§5.3)",
-    /// A leader commits only entries that a majority has, and counts replicas only for its own term (§5.3, §5.4.2).
+    /// A leader commits only entries that a majority has stored. It commits an entry of an earlier term only together
+    /// with an entry of its own term (§5.3, §5.4.2).
     CommitByMajority "commit only after replication on a majority (§5.3, §5.4.2)",
     /// A node's commit index never decreases, except on restart (Figure 2).
     CommitGrows "a node's commit index never goes back",
@@ -44,8 +46,8 @@ str_enum! {
 }
 
 impl Property {
-    /// Returns the name used in stories, from Figure 3 where possible. Saved stories rely on these names never
-    /// changing.
+    /// Returns the property's identifier in scenario scripts, taken from Figure 3 where possible. Saved scripts rely on
+    /// these identifiers never changing.
     pub fn short(self) -> &'static str {
         match self {
             Property::OneVote => "one-vote",
@@ -65,7 +67,7 @@ impl Property {
         }
     }
 
-    /// Returns a plural noun for the events that this property is checked on, for the counts in the report.
+    /// Returns the unit in which the report counts the checks of this property, such as "votes" or "commits".
     pub fn judged_by(self) -> &'static str {
         match self {
             Property::OneVote | Property::UpToDateVote => "votes",
@@ -81,12 +83,15 @@ impl Property {
     }
 }
 
-/// A violation of a property: the offending `event`, the `earlier` event it contradicts (if any), and the reason.
+/// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub property: Property,
+    /// The previously observed line that `event` contradicts, if any.
     pub earlier: Option<Arc<Event>>,
+    /// The offending line.
     pub event: Arc<Event>,
+    /// The explanation for the user.
     pub why: String,
 }
 

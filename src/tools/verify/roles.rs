@@ -1,4 +1,8 @@
-//! Checks that each event is possible in the node's role (Figure 2).
+//! Checks that each logged event is possible in the node's role (Figure 2).
+//!
+//! A `Fact` is the payload of a log line. `Granted` and `Denied` are logged by a voter, and `Received` and `Refused` by
+//! the node that requested the vote. `AskedAgain` is a repeated request. `pre` means pre-vote, and `why` is the reason
+//! that the line gives.
 
 use crate::event::{Event, Fact, Reason, Source};
 use crate::types::{NodeId, Role};

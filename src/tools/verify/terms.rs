@@ -1,8 +1,11 @@
-//! Collects what the lines of all nodes reveal about each term, and checks it for consistency.
+//! Collects what the log output of all nodes reveals about each term, and checks it for consistency.
 //!
-//! Log Matching (§5.3) allows one table for the whole cluster: a term's entries are contiguous, and start at the same
-//! index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a term's
-//! committed entries form a range.
+//! One table serves the whole cluster, because of Log Matching (§5.3): a term's entries are contiguous, and start at
+//! the same index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a
+//! term's committed entries form a range.
+//!
+//! A `Fact` is the payload of a log line. A `Span` is the range of entries that a line shows: `opening` and `closing`
+//! are the texts of its first and last entry, and `sum` is the checksum of the log up to its last entry.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -33,7 +36,8 @@ pub struct Terms {
     leaders: BTreeMap<Term, (NodeId, SharedEvent)>,
     starts: BTreeMap<Term, TermStart>,
     committed: BTreeMap<Term, CommittedRange>,
-    /// The highest entry logged as committed by a node in each term. Only terms that exceed all earlier ones are kept.
+    /// For each term, the highest entry that any node reported as committed while it was in that term. A term is kept
+    /// only if its entry has a higher index than those of all earlier terms.
     max_commits: BTreeMap<Term, (EntryId, SharedEvent)>,
     /// The first line that shows each entry's text.
     texts: HashMap<EntryId, SharedEvent>,
@@ -93,7 +97,7 @@ impl Terms {
             self.max_commits.range(..=line.term).next_back().is_none_or(|(_, (known, _))| known.index < id.index);
         if is_higher {
             self.max_commits.insert(line.term, (id, line.clone()));
-            // Remove the rows of later terms that this entry makes redundant.
+            // Remove the later terms whose highest committed index does not exceed this one.
             while let Some((term, (known, _))) = self.max_commits.range(line.term + 1..).next()
                 && known.index <= id.index
             {
@@ -131,7 +135,8 @@ impl Terms {
         is_missing.then(|| contradiction(committed, Property::LeaderCompleteness, &start.line, why))
     }
 
-    /// Records the texts and checksum of `span`, and checks that they match earlier lines about the same entries.
+    /// Records the texts and checksum of `span`, and checks that they match earlier lines about the same entries. A
+    /// text mismatch is reported as a violation of `property`.
     pub fn record_span(&mut self, line: &SharedEvent, span: &Span, property: Property) -> Option<Violation> {
         for id in [span.first, span.last] {
             let known = self.texts.entry(id).or_insert_with(|| line.clone());
@@ -157,13 +162,15 @@ impl Terms {
         match closing {
             EntryText::Noop => Some(chain(before, *last, Content::Noop)),
             EntryText::Text(text) => Some(chain(before, *last, Content::Text(text))),
-            // The first release may have computed the checksum over different characters.
+            // `Words` is the text of any other command, such as a key/value write. If it contains a Unicode escape, the
+            // checksum is unknown: the first release may have computed it over different characters.
             EntryText::Words(words) if words.contains("\\u{") => None,
             EntryText::Words(words) => Some(chain(before, *last, Content::Words(words))),
             EntryText::Long { .. } | EntryText::LongWrite { .. } => None,
         }
     }
 
+    /// Records the checksum of the log up to entry `id`, and checks that it matches earlier lines.
     pub fn record_checksum(&mut self, line: &SharedEvent, id: EntryId, sum: u32) -> Option<Violation> {
         let (known, earlier) = self.checksums.entry(id).or_insert_with(|| (sum, line.clone()));
         let why = format!(
@@ -179,6 +186,7 @@ impl Terms {
     }
 }
 
+/// Returns the text that `line` shows for `id`, which must be the first or last entry of the line's span.
 fn text(line: &Event, id: EntryId) -> Option<&EntryText> {
     match &line.fact {
         Fact::Append { span, .. } | Fact::Commit { span } if span.last == id => Some(&span.closing),

@@ -1,5 +1,9 @@
-//! Groups processes into clusters by the disk IDs in their START and PEER lines. This separates several runs in one
-//! file, or the files of several students.
+//! Determines which node processes in the log output belong to the same cluster. This separates several cluster runs in
+//! one file, or the files of several students.
+//!
+//! A disk is a node's data directory, which has a random ID. A process logs its own disk ID in its START line, and a
+//! peer's disk ID in a PEER line. A `Fact` is the payload of a line. A line is verified (`is_sure`) if it ends with a
+//! valid checksum tag, called a mark.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,11 +11,12 @@ use super::processes::ProcessLines;
 use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId};
 
-/// The cluster and run that a process belongs to.
+/// A process's membership in a cluster and a run.
 pub struct Belongs {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// A process that never connected to a peer is reported with the preceding run.
+    /// The cluster under which the process is reported. This is normally `cluster`. If no process of `cluster` ever
+    /// connected to a peer, it is the preceding run instead.
     pub run: usize,
 }
 
@@ -42,7 +47,9 @@ impl UnionFind {
 /// Tracks cluster membership: processes that mention the same disk belong to the same cluster.
 #[derive(Debug, Default)]
 pub struct Clusters {
+    /// Has one element for each process and one for each disk.
     sets: UnionFind,
+    /// The element of each disk in `sets`.
     disks: HashMap<DiskId, usize>,
 }
 
@@ -96,8 +103,9 @@ pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
     clusters.iter().map(membership).collect()
 }
 
-/// Groups the processes of older releases, which logged neither marks nor disk IDs. A new run begins once every node
-/// has started with another new disk.
+/// Groups the processes of older releases, which logged neither marks nor disk IDs. A node's n-th new disk is assumed
+/// to belong to the n-th run. There are only as many runs as every node has had new disks; further disks join the last
+/// run.
 fn group_unmarked(processes: &[ProcessLines], sets: &mut UnionFind) {
     let mut disks: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut disk_numbers = Vec::new();

@@ -11,7 +11,7 @@ pub enum FileKind {
     Other(&'static str),
 }
 
-/// The signatures of common formats that are not log output.
+/// The signatures of common formats that are not log output, each with its description for the error message.
 const MAGIC_NUMBERS: [(&[u8], &str); 11] = [
     (b"\x1f\x8b", "compressed by gzip: unpack it first (gunzip)"),
     (b"\x28\xb5\x2f\xfd", "compressed by zstd: unpack it first (unzstd)"),

@@ -1,4 +1,7 @@
-//! Checks complete logs and returns a verdict for each property.
+//! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
+//!
+//! A line is verified (`is_sure`) if it ends with a valid checksum tag, called a mark. An `Audit` finds the violations
+//! in the lines of one cluster, and a `Fact` is the payload of a line.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,17 +17,18 @@ use crate::tools::verify::property::{Property, Violation};
 pub enum Verdict {
     /// No violation was found. Contains the number of checks.
     Holds(u64),
-    /// The logs contain no event that the property applies to.
+    /// The log output contains no event that the property applies to.
     NotSeen,
-    /// Inconclusive: a violation was found, but it depends on a line without a valid mark.
+    /// Inconclusive: a violation was found, but it depends on an unverified line, which may have been edited.
     Unjudged(Broken),
     /// The property is violated.
     Broken(Broken),
 }
 
-/// The first violation of a property. Lines are indexes into [`Logs::lines`].
+/// The first violation of a property. `line` and `earlier` are indexes into [`Logs::lines`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
+    /// The explanation for the user.
     pub why: String,
     pub line: usize,
     /// The line that `line` contradicts, or `None` if `line` is a violation by itself.
@@ -40,12 +44,12 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Returns whether no property is [`Verdict::Broken`].
+    /// Returns whether no property is proven to be violated ([`Verdict::Broken`]).
     pub fn holds(&self) -> bool {
         !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_)))
     }
 
-    /// Returns the properties that are [`Verdict::Unjudged`], each with its first violation.
+    /// Returns the properties with an inconclusive verdict ([`Verdict::Unjudged`]), each with its first violation.
     pub fn unjudged(&self) -> impl Iterator<Item = (Property, &Broken)> {
         self.verdicts.iter().filter_map(|(property, verdict)| match verdict {
             Verdict::Unjudged(broken) => Some((*property, broken)),
@@ -54,15 +58,16 @@ impl Judgement {
     }
 }
 
-/// Audit results per property: the first violation with the number of further ones, and the number of checks.
+/// The audit results for each property.
 #[derive(Default)]
 struct Findings {
+    /// The first violation, and the number of further ones.
     violations: BTreeMap<Property, (Violation, usize)>,
     check_counts: BTreeMap<Property, u64>,
 }
 
-/// Checks all properties. Only lines with a valid mark can prove a violation; one that depends on other lines is
-/// [`Verdict::Unjudged`].
+/// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
+/// reported as [`Verdict::Unjudged`].
 pub fn judge(logs: &Logs) -> Judgement {
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
     let verified = audit(logs.lines.iter().filter(|line| line.is_sure));

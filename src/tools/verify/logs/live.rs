@@ -1,4 +1,7 @@
-//! Checks a running cluster incrementally, processing each line once as it arrives.
+//! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
+//!
+//! Each line ends with a mark: a checksum tag that encodes a process ID (`Life`) and a sequence number. A `Fact` is the
+//! payload of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on each property.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use crate::tools::verify::property::Property;
 use crate::types::NodeId;
 
 /// An incremental checker for live log output. It can only confirm that all properties hold. After a violation or an
-/// unexpected line, the caller must run [`judge`](super::judge()) on the complete output.
+/// unexpected line, the caller must run the full check, [`judge`](super::judge()), on the complete output.
 #[derive(Debug, Default)]
 pub struct LiveJudge {
     audit: Audit,
@@ -22,7 +25,8 @@ pub struct LiveJudge {
     lines: usize,
     /// In a long run, each new line is compared with between `window` and `2 * window` earlier lines.
     window: usize,
-    /// Replaces `audit` after `2 * window` lines, which bounds memory use.
+    /// A second audit that starts `window` lines after `audit`. It replaces `audit` once `audit` has observed
+    /// `2 * window` lines. This bounds memory use.
     next_audit: Audit,
     clusters: Clusters,
     /// The current process of each node.
@@ -40,7 +44,8 @@ struct RunningProcess {
     last_number: u64,
     /// The number of lines received.
     lines: usize,
-    /// Whether the START line or [`MIN_LINES_WITHOUT_START`] lines have arrived, which rules out altered marks.
+    /// Whether the process is known to be real: its START line or [`MIN_LINES_WITHOUT_START`] lines have arrived. Until
+    /// then, its ID may come from an altered line, whose mark decodes to a random ID.
     is_confirmed: bool,
 }
 
@@ -180,7 +185,8 @@ mod tests {
                 let full = judge(&full.finish());
                 assert_eq!(judgement.verdicts, full.verdicts, "seed {seed}: lines {first} to {end}");
             }
-            // A new disk cannot be assigned to the cluster until it has connected to a peer.
+            // A node with a new data directory cannot be assigned to the cluster until it has connected to a peer.
+            // Count only the slices that are long enough for that.
             if is_correct && is_from_start && !is_delayed && end > 40 {
                 correct_runs += 1;
                 conclusive += usize::from(judgement.is_some());

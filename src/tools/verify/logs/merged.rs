@@ -1,4 +1,7 @@
-//! Merges the lines of all processes into one sequence.
+//! Merges the log output of all node processes into one sequence.
+//!
+//! The input may contain several runs, that is, the output of several unrelated clusters. `Belongs` gives the cluster
+//! and run of a process, and a `Fact` is the payload of a line.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +15,18 @@ use crate::types::NodeId;
 /// The merged contents of the input files.
 #[derive(Clone, Debug, Default)]
 pub struct Logs {
+    /// The file names.
     pub files: Vec<String>,
     /// All lines, with causes before their effects and each process's lines in order.
     pub lines: Vec<LogLine>,
+    /// The places where lines are missing or damaged.
     pub holes: Vec<Hole>,
     /// The number of skipped lines that did not come from a node.
     pub skipped: usize,
     /// The number of skipped duplicates.
     pub repeated: usize,
-    /// The first place, if any, where unmarked lines have lost their newlines and cannot be separated.
+    /// The first place, if any, where lines have lost their newlines and cannot be separated, because they do not end
+    /// with a checksum tag.
     pub run_on: Option<FilePlace>,
 }
 
@@ -43,8 +49,8 @@ impl Logs {
         logs
     }
 
-    /// Splits the logs into runs, in file order. A run consists of all processes whose disks are linked by peer
-    /// connections. Skipped lines are counted in the first run.
+    /// Splits the output into runs, in file order. Two processes are in the same run if they used the same data
+    /// directory, or are linked by peer connections. Skipped lines are counted in the first run.
     pub fn split(mut self) -> Vec<Logs> {
         let mut runs: BTreeMap<usize, Vec<LogLine>> = BTreeMap::new();
         for line in std::mem::take(&mut self.lines) {

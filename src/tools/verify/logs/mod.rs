@@ -1,9 +1,12 @@
 //! Reads and checks saved log output. A file may contain the lines of one or several nodes, either as printed by the
 //! nodes or as shown by `docker compose logs`, `docker logs --timestamps` or `client cluster`.
 //!
-//! Each line ends with a [mark](crate::event::mark). A valid mark proves that the line is intact, and identifies its
-//! process and sequence number. Missing lines can therefore be detected, and the order in the file does not matter.
-//! Prefixes and colours are stripped. Duplicates and output from other programs are counted and skipped.
+//! Each line ends with a checksum tag, its [mark](crate::event::mark). A valid mark proves that the line is intact. It
+//! also identifies the process that printed the line, and the line's sequence number in that process. Missing lines can
+//! therefore be detected, and the order in the file does not matter. Prefixes and colours are stripped. Duplicates and
+//! output from other programs are counted and skipped.
+//!
+//! [`LogReader`] parses files into [`Logs`], and [`judge()`] checks them. [`LiveJudge`] checks lines as they arrive.
 
 mod clusters;
 mod encoding;

@@ -1,4 +1,6 @@
-//! Orders a node's processes, and adjusts timestamps so that they keep increasing past midnight.
+//! Puts the log output of one node in order across its restarts. Each restart begins a new process.
+//!
+//! Lines show only the time of day, so whole days are added to keep the timestamps increasing past midnight.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +14,10 @@ use crate::types::DiskId;
 /// One line of log output. Its timestamp keeps increasing past midnight, but is displayed as a time of day.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
+    /// The line's position in the input files.
     pub place: FilePlace,
     pub event: Arc<Event>,
-    /// Whether the mark is valid, which proves that the line is unaltered.
+    /// Whether the line is verified: it ends with a valid mark (checksum tag), which proves that it is unaltered.
     pub is_sure: bool,
     /// Whether lines of the same process are missing directly before this one.
     pub after_hole: bool,
@@ -22,10 +25,12 @@ pub struct LogLine {
     pub is_first: bool,
     /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
+    /// Identifies the cluster run under which the line is reported. Differs from `cluster` only for a node that never
+    /// connected to a peer, and so forms a cluster of its own.
     pub run: usize,
 }
 
-/// Concatenates the lines of one node's processes in order. Each process is paired with its cluster.
+/// Concatenates the lines of one node's processes in order. In `processes`, each is paired with the ID of its cluster.
 pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine> {
     let mut prev_time = Duration::ZERO;
     let mut lines = Vec::new();
@@ -41,7 +46,7 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
 }
 
 /// Sorts a node's processes by file position if they appear one after another in a single file, and by time otherwise.
-/// Processes that share a disk are then reordered by term.
+/// Processes that used the same data directory (disk) are then reordered by term, which never decreases on one disk.
 fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLines)> {
     let place = |line: Option<&ProcessLine>| line.map(|line| line.place);
     let mut spans: Vec<_> =
@@ -67,7 +72,8 @@ fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, Proc
     processes.into_iter().map(|(_, process)| process).collect()
 }
 
-/// If some streams begin before midnight and others after it, moves the latter to the next day.
+/// Aligns the dates of `streams`, each of which holds the lines of one node. If some begin before midnight and others
+/// after it, moves the latter to the next day.
 pub fn align_days(streams: &mut [Vec<LogLine>]) {
     let days = order::days_later(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
     for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {

@@ -1,4 +1,6 @@
-//! Types for parsed lines, their positions in the input, and missing or damaged lines.
+//! Types for parsed lines of log output, their positions in the input, and missing or damaged lines.
+//!
+//! A line normally ends with a mark: a checksum tag that also encodes the line's process and sequence number.
 
 use crate::event::Event;
 use crate::event::mark::{Life, Mark};
@@ -11,11 +13,12 @@ pub struct FilePlace {
     pub file: usize,
     /// The line number, starting at 1.
     pub line: usize,
-    /// The number of log lines before this one on the same line of the file: 0 unless newlines were lost.
+    /// The number of log lines before this one on the same line of the file. It is 0 unless newlines were lost.
     pub part: usize,
 }
 
-/// One possible parse of a line. Of several parses with the same `place`, at most one has a valid mark.
+/// One possible parse of a line. A line that a terminal has wrapped can be rejoined in several ways. These parses share
+/// a `place`, and at most one of them has a valid mark.
 #[derive(Debug)]
 pub struct ParsedLine {
     pub place: FilePlace,
@@ -28,7 +31,9 @@ pub struct ParsedLine {
 /// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
+    /// Identifies the process that printed the line.
     pub life: Life,
+    /// The line's sequence number in that process, starting at 1.
     pub number: u64,
     /// Whether this is the intact first line of a process.
     pub is_start: bool,
@@ -43,11 +48,11 @@ impl MarkInfo {
 /// A place in the log output where lines are missing or damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hole {
-    /// Lines `first` to `last` of a process are missing before `place`.
+    /// The lines of a process with the sequence numbers `first` to `last` are missing before `place`.
     Missing { node: NodeId, first: u64, last: u64, place: FilePlace },
     /// A line was altered or cannot be parsed.
     Changed { node: NodeId, place: FilePlace },
-    /// The output of a process without marks does not begin with its START line.
+    /// The beginning of a process's output is missing: its lines have no marks, and the first is not a START line.
     StartsLate { node: NodeId, place: FilePlace },
     /// A process's last line is truncated because the node was killed. No other line is missing.
     CutOff { node: NodeId, place: FilePlace },

@@ -1,5 +1,10 @@
-//! Groups lines by process. A line's mark identifies its process, and the mark's sequence number reveals order and
-//! gaps. A line without a valid mark is unverified: it keeps its position in the file and cannot prove a violation.
+//! Groups lines of log output by the process that printed them.
+//!
+//! A line ends with a mark: a checksum tag that encodes a process ID (`Life`) and a sequence number. The sequence
+//! numbers reveal the order of the lines and any gaps. A line without a valid mark is unverified: it keeps its position
+//! in the file and cannot prove a violation.
+//!
+//! A `Hole` reports missing or damaged lines, and a `Fact` is the payload of a line. START is a process's first line.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,7 +14,8 @@ use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId, Term};
 
 /// The number of lines needed to accept a process whose START line is missing. The mark of an altered line decodes to a
-/// random process, which is very unlikely to have a second line.
+/// random process ID. Several altered lines are very unlikely to share an ID, so this many lines indicate a real
+/// process.
 pub const MIN_LINES_WITHOUT_START: usize = 8;
 
 /// One line of a process's output.
@@ -25,12 +31,13 @@ pub struct ProcessLine {
 /// The available lines of one process, in order.
 pub struct ProcessLines {
     pub node: NodeId,
+    /// Whether the process was identified by its marks. Older releases wrote none.
     pub is_marked: bool,
     pub lines: Vec<ProcessLine>,
 }
 
 impl ProcessLines {
-    /// Returns the disk ID from the START line, if any.
+    /// Returns the ID of the node's data directory (its disk), if the START line shows one.
     pub fn disk(&self) -> Option<DiskId> {
         match self.lines.first()?.event.fact {
             Fact::Start { disk, .. } => disk,
@@ -50,15 +57,19 @@ impl ProcessLines {
 enum Placement {
     /// A duplicate or an incorrect parse.
     Dropped,
+    /// The line has no valid mark, and has not been assigned a position yet.
     Unverified,
     Placed(Position),
 }
 
+/// A line's position in the output of a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
+    /// The index of the process. Processes with marks come first.
     process: usize,
     /// The line's sequence number, or that of the preceding line if `is_guess` is set.
     number: u64,
+    /// Whether the line is unverified, so that its position is inferred from the order in the file.
     is_guess: bool,
 }
 
@@ -79,7 +90,7 @@ pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
 }
 
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
-/// numbers of processes and duplicates.
+/// number of processes and the number of duplicates.
 fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
     let mut marked: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (number, item) in items.iter().enumerate() {
@@ -93,7 +104,7 @@ fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
     let candidate_count = processes.len();
     processes.retain(|lines| lines[0].0.is_start || lines.chunk_by(same_number).count() >= MIN_LINES_WITHOUT_START);
     // An altered line may decode to a real process by chance. Its sequence number then either has no neighbours or
-    // collides with that of another line.
+    // collides with that of a different line. Such lines stay unverified.
     let has_altered_lines = processes.len() < candidate_count;
     let (mut placements, mut repeated) = (vec![Placement::Unverified; items.len()], 0);
     for (process, lines) in processes.iter().enumerate() {
@@ -119,7 +130,8 @@ fn same_number((one, _): &(MarkInfo, usize), (other, _): &(MarkInfo, usize)) -> 
     one.number == other.number
 }
 
-/// Keeps one parse of each line: the one with a valid mark, or else the first.
+/// Keeps one parse of each line: the one with a valid mark, or else the first. A line that a terminal has wrapped can
+/// have several parses.
 fn keep_one_parse(items: &[ParsedLine], placements: &mut [Placement]) {
     let mut first = 0;
     for end in 1..=items.len() {
@@ -157,7 +169,7 @@ fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_c
     }
 }
 
-/// Sorts the lines of one process, and appends any missing or damaged ones to `holes`.
+/// Sorts the lines of one process, and records missing or damaged lines in `holes`.
 fn process(mut lines: Vec<(Position, ParsedLine)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
     lines.sort_by_key(|(at, _)| *at);
     let node = lines[0].1.node;

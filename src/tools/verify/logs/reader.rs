@@ -1,5 +1,10 @@
-//! Parses files into log lines. A line with a valid mark is accepted at any position. Lines wrapped by a terminal are
-//! rejoined until they end with a mark.
+//! Parses files of log output into lines.
+//!
+//! A line ends with a mark: a checksum tag that proves it intact and gives its sequence number. A line with a valid
+//! mark is therefore accepted at any position in a file. If a terminal has wrapped a line, its fragments are rejoined
+//! until they end with a mark. Older releases wrote no marks.
+//!
+//! `Utf8` is a reader that converts UTF-16 to UTF-8.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,6 +32,7 @@ const MAX_FRAGMENTS: usize = 64;
 /// An error reading the input files.
 #[derive(Debug)]
 pub enum Unreadable {
+    /// Reading the file with this name failed.
     Io(String, io::Error),
     /// The file is not log output. Contains its name and a description of its type.
     NoLog(String, &'static str),
@@ -34,7 +40,7 @@ pub enum Unreadable {
     TooLong,
 }
 
-/// A line without a mark so far, and the following lines that may continue it.
+/// The beginning of a line whose mark has not been read yet, and the following input lines that may continue it.
 #[derive(Debug)]
 struct PendingLine {
     place: FilePlace,
@@ -50,8 +56,11 @@ pub struct LogReader {
     pending: Option<PendingLine>,
     /// The width of the current file's longest line so far, as a guess at the terminal width.
     widest: usize,
+    /// The number of skipped lines that did not come from a node.
     skipped: usize,
+    /// The number of skipped duplicates.
     repeated: usize,
+    /// The first place where lines without marks have lost their newlines and cannot be separated.
     run_on: Option<FilePlace>,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     seen: HashSet<u64>,
@@ -105,8 +114,8 @@ impl LogReader {
         }
     }
 
-    /// Processes lines that have lost their newlines, splitting them after each mark. Returns the offset of the last
-    /// line, which is left to the caller.
+    /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Processes all of
+    /// these lines except the last, and returns the offset of the last.
     fn split_at_marks(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
         let mut first = 0;
         while let Some(end) = Mark::end(&bytes[first..]).map(|end| first + end)
@@ -178,8 +187,8 @@ impl LogReader {
         if !may_end {
             return;
         }
-        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width,
-        // estimated from the widest fragment.
+        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
+        // That width is unknown, so try several estimates.
         let before = &pieces[..pieces.len() - 1];
         let widest = before.iter().map(|(_, width)| *width).max().unwrap_or(0);
         let mut texts: Vec<String> = Vec::new();

@@ -1,4 +1,7 @@
-//! Strips the prefixes and formatting that other programs add to a node's log lines.
+//! Strips the prefixes and formatting that other programs add to a node's log lines, and finds where a line begins.
+//!
+//! START is the first line that a node prints. A `Mark` is the checksum tag at the end of a line, and a `Fact` is the
+//! line's payload. `Strings` tracks whether a scan is inside a quoted string.
 
 use std::borrow::Cow;
 
@@ -27,7 +30,7 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 }
 
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
-/// `grep -n`, `ts` or quoting with `> `. Log lines inside string literals are ignored.
+/// `grep -n`, `ts` or quoting with `> `. Text inside a quoted string is never treated as the start of a line.
 fn prefix_len(line: &str) -> usize {
     let is_digit = |at: usize| line.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
     let is_line_start = |at: &usize| {
@@ -68,16 +71,17 @@ fn parse_docker_json(line: &str) -> Option<String> {
     Some(text)
 }
 
-/// Returns the offset of a START line that directly follows a truncated line in `text`.
+/// Returns the offset of a START line that directly follows a truncated line in `text`. This happens if a node is
+/// killed in the middle of a line and then restarted.
 pub fn find_embedded_start(text: &str) -> Option<usize> {
     let topic = text.rfind(" START ")?;
-    // Search backwards from the topic for the timestamp and node that begin the line, four columns earlier.
+    // The event type is the fifth column. Search backwards from it for the timestamp and node that begin the line.
     let at = (1..topic).rev().take(60).find(|i| text.get(*i..).is_some_and(|text| parse_line_head(text).is_some()))?;
     if let Some((start, mark)) = Mark::split(&text[at..]) {
         return mark.is_start(start).then_some(at);
     }
-    // Older releases wrote no marks. Treat the START line as a quotation if the whole text is a valid line, or if it
-    // directly follows a quote character.
+    // Older releases wrote no marks, so the START line might only be quoted inside another line. Assume that it is if
+    // the whole text is a valid line, or if a quote character directly precedes it.
     let is_start = Event::read(&text[at..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
     (is_start && Event::read(text).is_none() && !text[..at].ends_with('"')).then_some(at)
 }

@@ -1,4 +1,8 @@
 //! Tests of the reader and checker with unusual input: other programs' output, damaged lines and large numbers.
+//!
+//! A mark is the checksum tag at the end of a log line, and a `Hole` reports missing or damaged lines. `judge` runs the
+//! checker. Its verdict is `Broken` for a proven violation, and `Unjudged` for one that depends on a line without a
+//! valid mark.
 
 use super::*;
 use crate::effort::{takes_linear_time, work_time};
@@ -127,7 +131,8 @@ fn malformed_input_does_not_panic() {
 }
 
 /// node_1 votes for node_2 in term 2, but node_2 is killed before logging its candidacy. node_2 then restarts with an
-/// empty disk and becomes a candidate in term 2 again.
+/// empty disk and becomes a candidate in term 2 again. The vote must not be checked against that empty log, unless the
+/// disk ID is the one that node_1 was connected to.
 #[test]
 fn node_with_new_disk_is_a_different_candidate() {
     let voter = marked(&[
