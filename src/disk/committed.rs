@@ -1,8 +1,13 @@
 //! The file `committed`, which saves the last entry known to be committed.
 //!
-//! Raft does not require this, because a restarted node learns the commit index from the leader. See
-//! `raft/saved_commit.rs` for how it is used. The file is written after the log is synced, and is never synced itself.
-//! After a crash it may therefore lag behind the log, but is never ahead of it. Read and write errors are ignored.
+//! Raft does not require this, because a restarted node learns the commit index from the leader. The node uses the
+//! saved entry to detect a diverged log or lost data, and to serve local reads (`raft/saved_commit.rs`).
+//!
+//! The entry is saved as a [`LogEnd`]: its id (`last`), and the log's checksum up to that entry (`sum`). The log may
+//! continue after it.
+//!
+//! The file is written after the log is synced, and is never synced itself. After a crash it may therefore lag behind
+//! the log, but is never ahead of it. Read and write errors are ignored.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, Write};
@@ -37,8 +42,8 @@ impl CommitFile {
     }
 }
 
-/// Removes a saved commit whose log is lost, and returns a log line if there was one. Must be called before the new log
-/// is written, or a crash could leave the stale file next to the new log.
+/// Removes the file if it holds a saved commit, and then returns a message for the operator. Call this when the log is
+/// lost, before a new log is written. Otherwise a crash could leave the stale file next to the new log.
 pub(super) fn discard(dir: &Path) -> Result<Option<String>, DiskError> {
     let (path, (_, saved)) = (dir.join(FILE_NAME), CommitFile::open(dir));
     let Some(LogEnd { last, .. }) = saved else { return Ok(None) };

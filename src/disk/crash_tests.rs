@@ -1,5 +1,11 @@
-//! Tests of recovery from a crash at every point of rotating, publishing and installing, and of corruption that no
-//! crash can cause.
+//! Tests of recovery from a crash at every point of log compaction, and of corruption that no crash can cause.
+//!
+//! - *Rotating* starts a new log file. Its first records, the *opening batch*, name the *base* (the last entry of the
+//!   next snapshot) and repeat the state after it. `make` then writes that snapshot to a temporary file.
+//! - *Publishing* gives the snapshot its final name, and deletes the older files.
+//! - *Installing* replaces the log with a snapshot from the leader.
+//!
+//! A [`History`] is an in-memory model of the expected state.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -61,7 +67,7 @@ fn torn_writes(bytes: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Opens a directory with these files, and asserts that it matches `history` and supports appending, rotating and
-/// reopening. Returns the log lines of the first startup.
+/// reopening. `base` is the last index of the expected snapshot, or 0. Returns the messages of the first startup.
 fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) -> Vec<String> {
     let dir = TempDir::new();
     for (name, bytes) in files {
@@ -112,7 +118,7 @@ fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &st
     }
     let recovered = recover(&snapshots, &logs).unwrap_or_else(|corruption| panic!("{crash_point}: {corruption}"));
     history.assert_state(&recovered.log.persistent, &history.store(base), base);
-    // Trailing NULs must not change the result, because files are extended in advance.
+    // A running node extends its log file with NULs ahead of the writes. They must not change the result.
     let padded: Vec<_> = logs.iter().map(|(number, bytes)| (*number, [bytes, &[0; 50][..]].concat())).collect();
     let padded: Vec<_> = padded.iter().map(|(number, bytes)| (*number, &bytes[..])).collect();
     assert_eq!(recover(&snapshots, &padded).as_ref(), Ok(&recovered), "{crash_point}");
@@ -268,7 +274,7 @@ fn recovers_from_any_crash_during_install() {
     }
 }
 
-/// The existing log already contains the new file's base, so recovery succeeds with or without the snapshot.
+/// The existing log already contains the snapshot's last entry, so recovery succeeds with or without the snapshot.
 #[test]
 fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let dir = TempDir::new();
@@ -396,7 +402,8 @@ fn flipped_bit_in_a_later_file_is_detected() {
             Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
         }
     }
-    // A corrupt opening batch at the end of the file counts as a torn write, unless its snapshot exists.
+    // If nothing follows a corrupt opening batch, it counts as a torn write. If the file's snapshot exists, however,
+    // the batch must have been synced, so recovery fails.
     for at in 0..opening.len() {
         let mut damaged = opening.clone();
         damaged[at] ^= 1 << (at % 8);

@@ -21,8 +21,9 @@ pub(super) fn snapshot_name(number: u64) -> String {
 /// The log, snapshot and temporary files in a data directory.
 #[derive(Debug, Default)]
 pub(super) struct Files {
-    /// The numbers of the log files, unsorted.
+    /// The `N` of each log file `wal.N`, unsorted.
     pub(super) wals: Vec<u64>,
+    /// The `N` of each file `snapshot.N`, unsorted.
     pub(super) snapshots: Vec<u64>,
     /// The `.tmp` files, which were never completed.
     pub(super) temporary: Vec<PathBuf>,
@@ -69,8 +70,8 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
     read().context("read the log", path)
 }
 
-/// Removes all files numbered below `snapshot`. Errors are ignored: a leftover file only wastes space until the next
-/// startup removes it.
+/// Removes the log files and snapshots numbered below `snapshot_number`. Errors are ignored: a leftover file only
+/// wastes space until the next startup removes it.
 pub(super) fn prune(dir: &Path, snapshot: u64) {
     let Ok(files) = Files::try_list(dir) else { return };
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
@@ -129,7 +130,7 @@ pub(super) fn sync(dir: &Path) -> Result<(), DiskError> {
 }
 
 /// Syncs all ancestors of `dir`, since an earlier process may have created any of them and been killed before syncing.
-/// Skips an ancestor that does not permit or support a sync, because this program cannot have created it.
+/// Skips an ancestor that does not permit or support a sync, because this program cannot have created such a directory.
 pub(super) fn sync_parents(dir: &Path) -> Result<(), DiskError> {
     let absolute = dir.canonicalize().context("find the directory", dir)?;
     for parent in absolute.ancestors().skip(1) {
@@ -148,7 +149,7 @@ fn is_ignorable(kind: ErrorKind) -> bool {
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {
-    // Other systems cannot open a directory as a file, and do not need this sync.
+    // Only Unix can open a directory as a file. Other systems do not need this sync.
     if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
 

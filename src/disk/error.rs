@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 
 use super::log_text::{Corruption, wal_name};
 
-/// An error in accessing the data directory. It is fatal and the operation is not retried, unless a snapshot merely ran
-/// out of space. Displays as one line with the path, the problem and the advice.
+/// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
+///
+/// The error is fatal, and the operation is not retried. The one exception is a snapshot that does not fit on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,
@@ -27,7 +28,8 @@ impl fmt::Display for DiskError {
 
 impl std::error::Error for DiskError {}
 
-/// The advice for corrupt data. Assumes that the rest of the cluster is healthy.
+/// The advice for corrupt data. Assumes that the rest of the cluster is healthy. `client readmit` makes the cluster
+/// accept a node that has lost its data.
 const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
  Docker: its volume), start with an empty one, and run `client readmit N`";
 
@@ -50,7 +52,8 @@ pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
-/// Returns the error for a corrupt log file in `dir`.
+/// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file (`is_foreign`),
+/// the advice is to run that version.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
     let help = if corruption.is_foreign { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
     DiskError::new(&dir.join(wal_name(corruption.file)), corruption.to_string(), help)

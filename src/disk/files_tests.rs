@@ -1,4 +1,8 @@
 //! Tests of log rotation, and of writing, receiving and reading snapshots.
+//!
+//! `Wal::rotate` starts a new log file after the *base*, the last entry of the next snapshot. It returns a snapshot job
+//! ([`Sealed`]), whose `make` writes a temporary file. `Wal::publish` makes that file the current snapshot.
+//! `Wal::install` does the same for a complete snapshot from the leader ([`Stored`]).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,6 +30,7 @@ pub(super) fn put(index: u64, term: u64, key: &str, values: &[&str]) -> Record {
     })
 }
 
+/// Returns an entry that lets node 3 rejoin with a new disk (data directory).
 pub(super) fn readmit(index: u64, term: u64) -> Record {
     let command = Command::Readmit { node: NodeId(3), disk: DiskId(0xbeef) };
     Record::Entry(Entry { id: EntryId::new(index, term), command })
@@ -36,7 +41,7 @@ pub(super) fn readmit(index: u64, term: u64) -> Record {
 pub(super) struct History(pub(super) Persistent);
 
 impl History {
-    /// Appends a batch to both the WAL and the model.
+    /// Appends `records` to both the WAL and the model.
     pub(super) fn append(&mut self, wal: &mut Wal, records: &[Record]) {
         wal.append(records).unwrap();
         self.apply(records);
@@ -52,7 +57,8 @@ impl History {
         checksum_up_to(&self.0, None, self.0.entry(index).unwrap().id)
     }
 
-    /// Builds an opening batch, like [`Raft::opening`](crate::raft::Raft::opening).
+    /// Builds the first records of a new log file, like [`Raft::opening`](crate::raft::Raft::opening): the base at
+    /// `index`, and all state after it.
     pub(super) fn opening(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;
         let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.checksum(index) };
@@ -67,6 +73,7 @@ impl History {
         wal.rotate(&self.opening(index), self.store(index))
     }
 
+    /// Returns the state machine after applying the entries up to `index`.
     pub(super) fn store(&self, index: u64) -> Store {
         let mut store = Store::new();
         for entry in &self.0.entries[..index as usize] {
@@ -110,7 +117,7 @@ impl Published {
     }
 }
 
-/// Returns a record with a cluster id and two registered disks.
+/// Returns a record with a cluster id and the disk ids of two nodes.
 pub(super) fn identity() -> Record {
     let disk = |id, since| Disk { id: DiskId(id), since };
     let disks = [(NodeId(1), disk(6, EntryId::ZERO)), (NodeId(2), disk(7, EntryId::new(2, 1)))].into();
@@ -155,6 +162,7 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, bytes: usize) -> Vec<StoreC
     chunks
 }
 
+/// Passes a whole snapshot to `receiver` in small chunks, and returns the verified result.
 pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> Stored {
     for chunk in chunks(meta, &text, 50) {
         match receiver.store(&chunk).unwrap() {
@@ -197,8 +205,8 @@ fn rotate_and_publish_snapshot() {
     assert_eq!(opened.store.identity().disks.len(), 1);
 }
 
-/// A node restored from an old backup may lose entries that it knew to be committed. The checksum in its next base
-/// record must not include them.
+/// A node restored from an old backup may have to replace entries that it considered committed, even the base of its
+/// current file. The checksum in its next base record must then cover the new entries, not the replaced ones.
 #[test]
 fn an_entry_before_a_base_can_be_replaced() {
     let dir = TempDir::new();

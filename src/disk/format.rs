@@ -1,9 +1,11 @@
 //! Detects the format version of a data directory, and upgrades older formats.
 //!
-//! The file `format` holds the version number. A directory without it has format 1 or 2, which both predate the file. A
-//! node that writes format 1 ignores the file, so old data may also appear next to it.
+//! The file `format` holds the version number. A directory without it has format 1 or 2, which both predate the file.
+//! Releases that write format 1 ignore the file, so a directory can contain format 1 data even if the file says 2.
 //!
-//! | format | log record for the nodes' disks | first line of a snapshot |
+//! The formats differ in how they store the *trusted disks*: the id of the data directory that each node must use.
+//!
+//! | format | log records for the trusted disks | first line of a snapshot |
 //! |---|---|---|
 //! | 1 | one per peer, `peer node_2 disk=… [since=12@4]` | `snapshot 1 … readmitted=1 …` |
 //! | 2 | one in total, `identity [cluster=…] node_1 disk=… since=0@0 …` | `snapshot 2 … clusters=1 disks=3 …` |
@@ -58,6 +60,7 @@ pub(super) fn is_current(dir: &Path) -> Result<bool, DiskError> {
     }
 }
 
+/// Writes the current version to the `format` file.
 pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
     directory::replace(&dir.join(FILE_NAME), format!("{FORMAT}\n").as_bytes())
 }
@@ -65,7 +68,8 @@ pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
 /// Converts all files of an older format to the current one. Returns whether any file was converted.
 ///
 /// # Errors
-/// Fails without changing anything if `check_owner` rejects a log file's owner, or if a file is corrupt or unreadable.
+/// Fails without changing anything if a file is corrupt or unreadable, or if `check_owner` rejects the node that a log
+/// file's header names.
 /// If a write fails, some files may already be replaced, and the next startup converts the rest.
 pub(super) fn upgrade(
     dir: &Path,
@@ -99,8 +103,8 @@ pub(super) fn upgrade(
     Ok(!replacements.is_empty())
 }
 
-/// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. `identity`
-/// holds the disks registered by earlier files. Corrupt lines are copied unchanged, for recovery to detect.
+/// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. The argument
+/// `identity` holds the trusted disks from earlier files. Corrupt lines are copied unchanged, for recovery to detect.
 fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
     let mut log = Vec::new();
     let (mut copied, mut offset) = (0, 0);

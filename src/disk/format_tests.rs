@@ -1,4 +1,6 @@
 //! Tests of the upgrade from format 1, including every state that an interrupted upgrade can leave.
+//!
+//! `Opened::notes` holds the messages that startup prints for the operator.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,6 +9,7 @@ use super::super::tests::TempDir;
 use super::super::{Opened, open};
 use super::*;
 
+/// The name and the bytes of each file in a directory, sorted by name.
 type Contents = Vec<(String, Vec<u8>)>;
 
 fn fixture_path(fixture: &str) -> PathBuf {
@@ -31,11 +34,11 @@ fn open_node(dir: &TempDir, node: u64) -> Opened {
     open(&dir.0, NodeId(node), 3).unwrap_or_else(|error| panic!("node {node}: {error}"))
 }
 
-/// Data directories written by version 98df1f8. The special cases are:
+/// Data directories written by the release at commit 98df1f8, which uses format 1. The special cases are:
 ///
-/// - `tried`: version 4624594 upgraded the directory, and then rejected it.
-/// - `sealed`: no snapshot covers the end of `wal.1` yet.
-/// - `marked`: version 4624594 created the directory.
+/// - `tried`: the later commit 4624594 upgraded the files, and then refused to start. They already have format 2.
+/// - `sealed`: the log was rotated, but no snapshot covers the end of `wal.1` yet.
+/// - `marked`: commit 4624594 created the directory, before the older release used it.
 /// - `other-snapshots`: each node's snapshot ends at a different entry.
 const FIXTURES: [&str; 9] =
     ["plain", "snapshots", "lost-disk", "letters", "letters-snapshots", "tried", "sealed", "marked", "other-snapshots"];
@@ -57,6 +60,7 @@ fn interrupted_upgrade_loses_nothing() {
         let upgraded: Vec<usize> = (0..old.len()).filter(|at| !new.contains(&old[*at])).collect();
         let expected_count = old.iter().filter(|(name, _)| is_old && name != FILE_NAME).count();
         assert_eq!(upgraded.len(), expected_count, "{fixture}: each file has changed");
+        // Each bit of `subset` selects a file that was already converted when the upgrade was interrupted.
         for subset in 0..1_u32 << upgraded.len() {
             let mut files = old.clone();
             for at in upgraded.iter().filter(|at| subset & (1 << **at) != 0) {

@@ -1,6 +1,7 @@
 //! The text format of the write-ahead log: encodes batches, and parses files that may be torn or corrupt.
 //!
-//! Each line holds one record, as `CRC BATCH.POS/COUNT RECORD`:
+//! A *batch* is a group of records that is written and synced together. Each line holds one record, as
+//! `CRC BATCH.POS/COUNT RECORD`. It is record number POS of the COUNT records in batch number BATCH:
 //!
 //! ```text
 //! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
@@ -9,18 +10,20 @@
 //! ```
 //!
 //! CRC is the CRC-32 of the rest of the line, excluding the newline. Batches are numbered consecutively from 1, even
-//! across restarts. The first batch is the *header*, a single record that identifies the node.
+//! across restarts. The first batch is the *header*, a single record that identifies the file's *owner*: the node, and
+//! its *disk* (the random id of its data directory).
 //!
 //! Batch k + 1 is written only after batch k is synced, which lets the reader classify an invalid record. If a valid
 //! record of a later batch follows, the invalid one had been synced, so the file is corrupt. Otherwise it is part of a
-//! *torn write*: the last batch was never completed, so no message depends on it.
+//! *torn write*: the last batch was never synced, so the node has sent no message that depends on it.
 //!
 //! Batches are atomic: recovery uses all records of a batch or none. The recovered log therefore has no gaps, a missing
 //! line is always detected, and a truncation is recovered together with the entries that replace the truncated ones.
 //!
-//! Batch numbers restart at 1 in every file. In each file after the first, the header is followed by the *opening*
-//! batch, which holds a base record and all state after it ([`Raft::opening`](crate::raft::Raft::opening)). Both
-//! batches share one write and one sync.
+//! Batch numbers restart at 1 in every file. In each file after the first, the header is followed by the *opening
+//! batch* ([`Raft::opening`](crate::raft::Raft::opening)). Its first record is the *base*: the last entry that the
+//! file's snapshot covers. The other records repeat all state after the base. The header and the opening batch share
+//! one write and one sync.
 //!
 //! ```text
 //! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
@@ -41,12 +44,13 @@ use crate::types::{EntryId, MAX_NUMBER, Persistent, Record, SnapshotMeta};
 pub const FIRST_FILE: u64 = 1;
 /// The batch number of the header, which identifies the node.
 pub const FIRST_BATCH: u64 = 1;
-/// The batch number of the base record and the state after it, in every file but the first.
+/// The number of the opening batch, which follows the header in every file but the first.
 pub const OPENING_BATCH: u64 = 2;
 /// An upper bound on the length of the header. A crash while initializing a new disk cannot leave a longer file, so a
 /// longer file without a valid header is corrupt.
 pub const MAX_OWNER_BYTES: usize = 128;
 
+/// Returns the name of the log file with the given number.
 pub fn wal_name(number: u64) -> String {
     format!("wal.{number}")
 }
@@ -65,10 +69,12 @@ impl fmt::Display for RecordPosition {
     }
 }
 
-/// The end of a log prefix: its last entry, and the running checksum up to that entry.
+/// A position in the log, with the running checksum up to it. It is the end of a *prefix*, so the log may continue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
+    /// The last entry of the prefix.
     pub last: EntryId,
+    /// The running checksum of all entries up to and including `last`.
     pub sum: u32,
 }
 
@@ -86,12 +92,12 @@ pub struct Scanned {
     pub valid_len: usize,
     /// The error at `valid_len`, if the file ends in a torn write.
     pub torn: Option<Corruption>,
-    /// The base in the opening batch. `None` for the first file, or if a later truncation removed that entry.
+    /// The base in the opening batch. `None` for the first file, or if a later `truncate` record removed that entry.
     pub base: Option<LogEnd>,
-    /// The size of the header and the opening batch in bytes; 0 for the first file.
+    /// The combined size of the header and the opening batch in bytes; 0 for the first file.
     pub opening: usize,
-    /// Whether the base is missing from the preceding log, because its snapshot was never installed. Such a file has
-    /// nothing after its opening batch, and must be discarded.
+    /// Whether the base is missing from the preceding log. This happens if the node crashed while installing the
+    /// leader's snapshot. Such a file has nothing after its opening batch, and must be discarded.
     pub unfounded: bool,
 }
 
@@ -241,7 +247,7 @@ impl Scanner<'_> {
         if position == (RecordPosition { batch, pos, count }) {
             return Ok(());
         }
-        // A torn write can damage or drop the last lines, but only manual editing moves intact ones.
+        // A torn write can damage or drop the last lines, but cannot move intact ones. The file was therefore edited.
         let what =
             format!("expected record {pos} of batch {batch}, found {position}: a line is missing, duplicated or moved");
         Err(LineError::Misplaced(what))
@@ -274,8 +280,8 @@ impl Scanner<'_> {
             _ if starts_opening => {
                 return Err(conflict("every file after the first must start with a base record".to_owned()));
             }
-            // Forget the base if it is truncated. It was committed, so this happens only if nodes were restored from
-            // old backups.
+            // Forget the base if its entry is truncated. That entry was committed, so this happens only if nodes were
+            // restored from old backups.
             Record::Truncate { from } => _ = self.scanned.base.take_if(|base| *from <= base.last.index),
             _ => {}
         }
@@ -407,9 +413,9 @@ fn split_number(text: &str, delimiter: char) -> Option<(u64, &str)> {
 
 /// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
 ///
-/// The record may start in the middle of a line, because a corrupt newline joins two lines, but it must end at a
-/// newline. A client's string can therefore never be mistaken for a record: from inside a string to the end of the
-/// line, the number of unescaped quotes is odd, while in a record it is even.
+/// The record may start in the middle of a line, because a corrupt newline joins two lines. It must end at a newline,
+/// so that text inside a client's string is never mistaken for a record. From inside a string to the end of the line,
+/// the number of unescaped quotes is odd, while in a record it is even.
 ///
 /// The search takes linear time, because each candidate is parsed only to the end of its strings, and is checksummed
 /// only if the line ends there.
@@ -429,6 +435,8 @@ fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosi
     None
 }
 
+/// Finds a valid record of batch `min_batch` or later that ends at the end of `text`. Each space could be the one that
+/// follows a record's 8-digit checksum.
 fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
     for space in text.bytes().enumerate().filter(|(_, byte)| *byte == b' ').map(|(offset, _)| offset) {
         let Some(offset) = space.checked_sub(8) else { continue };

@@ -1,30 +1,31 @@
-//! Durable storage: a node's data directory, with its write-ahead log and its snapshot.
+//! Durable storage: a node's data directory, with its write-ahead log (WAL) and its snapshot.
 //!
-//! - `wal.1`, `wal.2` …: the log as text, one record per line ([`log_text`] describes the format and torn writes). New
-//!   batches are appended to the file with the highest number.
+//! - `wal.1`, `wal.2` …: the WAL as text, one record per line ([`log_text`] describes the format). Records are appended
+//!   to the file with the highest number, in *batches*: groups that are written and synced together.
 //! - `snapshot.N`: the state machine as text ([`crate::store::snapshot`] describes the format). It covers everything
 //!   before `wal.N`. The node's state is the highest-numbered snapshot, if any, followed by `wal.N`, `wal.N+1` … Files
-//!   with lower numbers are obsolete; startup deletes them and logs their names.
-//! - `snapshot.N.tmp`, `received.K.tmp` and other `.tmp` files: incomplete files, also deleted and logged at startup.
+//!   with lower numbers are obsolete; startup deletes them and prints their names.
+//! - `snapshot.N.tmp`, `received.K.tmp` and other `.tmp` files: incomplete files, also deleted and reported at startup.
 //! - `format`: the directory's format version. `format.rs` upgrades older formats.
 //! - `committed`: the last entry known to be committed, saved for the next startup (`committed.rs`).
 //! - `lock`: locked while the node runs. Its contents are unused.
 //!
-//! Every log file starts with a header that identifies the node and its disk. In every file but the first, an *opening*
-//! batch follows. It holds the *base* (the last entry of the file's snapshot), the term and vote, the registered disks,
-//! and all entries after the base. A log file and its snapshot are therefore independent of all older files.
+//! Every WAL file starts with a header that holds the node's id and the directory's random *disk id*. In every file but
+//! the first, an *opening batch* follows. It holds the *base* (the last entry of the file's snapshot), the term and
+//! vote, the disk id that each node is expected to have, and all entries after the base. A WAL file and its snapshot
+//! are therefore independent of all older files.
 //!
 //! # Log compaction
 //!
-//! 1. The Raft loop rotates the log ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
-//!    and the directory.
-//! 2. Another thread writes a copy of the state machine, as of the new base, to `snapshot.N+1.tmp` ([`Sealed::make`]).
-//!    It syncs the file and reads it back.
+//! 1. The Raft loop rotates the WAL ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
+//!    and the directory. The result is a snapshot job, a [`Sealed`].
+//! 2. Another thread runs the job ([`Sealed::make`]). It writes a copy of the state machine, as of the new base, to
+//!    `snapshot.N+1.tmp`. It then syncs the file and reads it back.
 //! 3. The loop renames the file to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).
 //! 4. A background thread deletes the files with lower numbers.
 //!
-//! If the snapshot does not fit on the disk, all files are kept. The node tries again when the log has grown by the
-//! same amount, or after a restart.
+//! If the snapshot does not fit on the disk, all files are kept. The node tries again when the WAL has grown by the
+//! compaction threshold once more, or after a restart.
 //!
 //! A snapshot from the leader is written to `received.K.tmp` and synced by [`Receiver`]. The loop then installs it
 //! ([`Wal::install`]) by performing steps 1 and 3, and step 4 follows.
@@ -33,11 +34,13 @@
 //!
 //! | crash | state on disk | recovery |
 //! |---|---|---|
-//! | in `append` | the last file ends in a partial batch | truncates the batch, and logs it |
-//! | in `rotate` or `install` | the last file has an incomplete opening batch | removes the file, and logs it |
+//! | in `append` | the last file ends in a partial batch (a *torn write*) | truncates the batch |
+//! | in `rotate` or `install` | the last file has an incomplete opening batch | removes the file |
 //! | after `rotate` | `wal.N+1` without `snapshot.N+1` | uses all files, since the earlier ones contain the base |
-//! | in `install`, before the rename | no earlier file has the base of `wal.N+1` | removes `wal.N+1`, and logs it |
-//! | after the rename | `snapshot.N+1`, and possibly older files | deletes the older files, and logs it |
+//! | in `install`, before the rename | no earlier file has the base of `wal.N+1` | removes `wal.N+1` |
+//! | after the rename | `snapshot.N+1`, and possibly older files | deletes the older files |
+//!
+//! Each truncation and removal is reported to the operator.
 //!
 //! Any other state is corruption: a missing file, an invalid record before the end of the last file, a snapshot with a
 //! wrong checksum, or a base that does not match its snapshot.
@@ -50,13 +53,13 @@
 //!   the disk, because nothing depends on it yet.
 //! - [`open()`] recovers all synced batches, and possibly one more that was completely written. It rewrites and syncs
 //!   the last batch before the node uses it, because after a kill or a failed sync it may exist only in the page cache.
-//! - A torn final write is truncated and logged. Any other corruption is an error, because a node that has lost
+//! - A torn final write is truncated and reported. Any other corruption is an error, because a node that has lost
 //!   acknowledged state must not rejoin the cluster.
 //!
 //! # Limitations
 //!
 //! Corruption in the last batch looks like a torn write, so the batch is truncated. This module also cannot detect a
-//! disk that falsely reports a sync, or a log that was replaced by an older copy. In these cases, the Raft core notices
+//! disk that falsely reports a sync, or a WAL that was replaced by an older copy. In these cases, the Raft core notices
 //! the loss if the log lacks the entry saved in `committed` (`raft/missing_entry.rs`).
 
 mod committed;

@@ -1,4 +1,8 @@
 //! Opens a data directory: validates it, and recovers from a crash.
+//!
+//! The directory holds a snapshot and the files of the write-ahead log (WAL). A *batch* is a group of WAL records that
+//! is written and synced together. A *torn write* is a batch that a crash left incomplete. A *disk* is a data
+//! directory, identified by a random id that is stored in the header of each WAL file.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -22,17 +26,19 @@ use crate::types::{DiskId, NodeId, Persistent};
 #[derive(Debug)]
 pub struct Opened {
     pub wal: Wal,
-    /// The term, the vote, the registered disks, and the log entries after the snapshot.
+    /// The term, the vote, the log entries after the snapshot, and the disk id that each node is expected to have.
     pub persistent: Persistent,
     /// The state machine restored from the snapshot, with all entries up to `persistent.base` applied.
     pub store: Store,
     pub snapshot: Option<Arc<SnapshotFile>>,
+    /// The id of this data directory.
     pub disk: DiskId,
-    /// The last entry known to be committed before the restart, if one was saved.
+    /// The last entry known to be committed before the restart, if one was saved. A [`LogEnd`] is an entry id with the
+    /// log's checksum up to that entry. The log may continue after it.
     pub committed: Option<LogEnd>,
-    /// Whether the directory had no log, so that a new disk id was generated.
+    /// Whether the directory had no WAL, so that a new disk id was generated.
     pub new_disk: bool,
-    /// Log lines that describe what was repaired or removed. Empty after a clean shutdown.
+    /// Messages for the operator that describe what was repaired or removed. Empty after a clean shutdown.
     pub notes: Vec<String>,
 }
 
@@ -41,7 +47,7 @@ pub struct Opened {
 ///
 /// # Errors
 /// Fails if the directory belongs to another node or cluster size, is locked by another process, was written by a newer
-/// version, or has a corrupt log or snapshot. A directory that is rejected is left unchanged. Also fails on I/O errors.
+/// version, or has a corrupt WAL or snapshot. A directory that is rejected is left unchanged. Also fails on I/O errors.
 pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let lock = directory::lock(dir)?;
     let files = Files::list(dir)?;
@@ -53,8 +59,9 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
     let mut upgraded = !has_format_file && upgrade()?;
     let contents = Contents::read(dir, &files).or_else(|error| {
-        // A version that writes format 1 ignores the `format` file, and may have used the directory after that file was
-        // created.
+        // The read may have failed because some files have format 1, even if the version file says otherwise. Old
+        // releases ignore that file, and one may have used the directory since. Try an upgrade, and read again if it
+        // converted anything.
         upgraded = upgrade()?;
         if upgraded { Contents::read(dir, &files) } else { Err(error) }
     })?;
@@ -71,6 +78,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     if upgraded {
         notes.push(format!("{}: an earlier version wrote it; it has today's format now", dir.display()));
     }
+    // If there was a torn write, `torn` holds a message about it that starts with the file name.
     notes.extend(found.torn.iter().map(|torn| dir.join(torn).display().to_string()));
     let path = dir.join(wal_name(found.active));
     let mut file = directory::open_log(&path, true)?;
@@ -86,6 +94,8 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     notes.extend(remove_garbage(dir, &files, &found)?);
 
     lengths.retain(|(number, _)| *number < found.active);
+    // A file's header is its first batch. Every file after `wal.1` continues with an *opening batch*, which repeats the
+    // state that its snapshot does not cover.
     let (last_batch, opening_len) = (found.log.last_batch.max(FIRST_BATCH), found.log.opening as u64);
     let active = ActiveFile { file, path, number: found.active, last_batch, len, opening_len };
     let (commit_file, committed) = CommitFile::open(dir);
@@ -99,13 +109,13 @@ struct Contents {
     store: Store,
     snapshot: Option<Arc<SnapshotFile>>,
     recovered: Recovered,
-    /// The file number and the length in bytes of each log file.
+    /// The file number and the length in bytes of each WAL file.
     lengths: Vec<(u64, u64)>,
 }
 
 impl Contents {
-    /// Reads the newest snapshot, and then the log files that follow it. If that snapshot is unreadable, there is no
-    /// fallback to an older one, whose log files may already be deleted.
+    /// Reads the newest snapshot, and then the WAL files that follow it. If that snapshot is unreadable, there is no
+    /// fallback to an older one, whose WAL files may already be deleted.
     fn read(dir: &Path, files: &Files) -> Result<Contents, DiskError> {
         let (mut store, mut snapshot) = (Store::new(), None);
         if let Some(number) = files.snapshots.iter().copied().max() {
@@ -146,7 +156,7 @@ fn repair_tail(file: &mut File, path: &Path, recovered: &Recovered) -> Result<u6
     Ok(len)
 }
 
-/// Writes the header of a new disk's first log file. Returns the owner and the length of the file.
+/// Writes the header of a new disk's first WAL file. Returns the owner and the length of the file.
 fn init_log(file: &mut File, dir: &Path, path: &Path, owner: Owner, is_torn: bool) -> Result<(Owner, u64), DiskError> {
     let mut header = String::new();
     log_text::encode_header(&owner, &mut header);
@@ -168,9 +178,9 @@ fn write_and_sync(file: &mut File, path: &Path, offset: u64, bytes: &[u8]) -> Re
     file.sync_all().context("sync the log", path)
 }
 
-/// Removes obsolete and incomplete files, and syncs the directory so that a discarded log file cannot reappear after
-/// later writes. Returns log lines about the removed files, except for an incomplete log file, which `recovered.torn`
-/// reports.
+/// Removes obsolete and incomplete files, and syncs the directory so that a discarded WAL file cannot reappear after
+/// later writes. Returns messages for the operator about the removed files. An incomplete WAL file gets no message
+/// here, because `recovered.torn` already has one.
 fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Vec<String>, DiskError> {
     let newest = recovered.snapshot.unwrap_or(FIRST_FILE);
     let (replaced, incomplete): (Vec<u64>, Vec<u64>) = recovered.discard.iter().partition(|number| **number < newest);
@@ -186,7 +196,8 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
     }
 
     let unfinished = files.temporary.iter().map(|path| format!("{}: removed an unfinished file", path.display()));
-    // A crash right after a snapshot is indistinguishable from a backup copied over newer data.
+    // Files older than the snapshot come from a crash before the cleanup, or from a backup copied over newer data. The
+    // two cases look the same, so warn.
     let replaced = (!replaced.is_empty()).then(|| {
         format!(
             "{}: removed {}, which {} replaces. If the removed files came from a backup, it was not restored; help: \
@@ -199,6 +210,7 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
     Ok(unfinished.chain(replaced).collect())
 }
 
+/// Fails unless `owner`, from the header of a WAL file, has the given node id and cluster size.
 fn check_owner(dir: &Path, owner: &Owner, node: NodeId, size: u64) -> Result<(), DiskError> {
     if owner.node != node {
         let message =

@@ -1,4 +1,9 @@
-//! Encodes and parses a single log record. `log_text.rs` adds the checksum and the position.
+//! Encodes and parses a single record of the write-ahead log. `log_text.rs` turns a record into a line, by prefixing a
+//! checksum and the record's position in the file.
+//!
+//! A *disk* is a data directory, identified by a random id. An `identity` record holds the cluster id and the disk that
+//! each node must use. A `base` record holds the last entry of a snapshot, and the log's checksum up to that entry
+//! (`sum`).
 
 use std::fmt::{self, Write};
 
@@ -36,6 +41,8 @@ pub(super) fn push_owner(out: &mut String, owner: &Owner) {
     _ = write!(out, "node {} of {} disk={}", owner.node.0, owner.size, owner.disk);
 }
 
+// Generates `first_words` (a record's keyword), `push_fields` (the encoder) and `take_fields` (the parser). Each row
+// has the keyword, the variant, and the fields with their prefixes.
 lines! { Record:
     "entry" Entry(entry) = ["" entry];
     "vote" Vote { term, voted_for } = ["term=" term "for=" voted_for];
@@ -67,11 +74,13 @@ fn is_readable(record: &Record) -> bool {
         }
         Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
         Record::Entry(entry) => {
+            // `born` is the log index that is part of a session id.
             let session = |session: &Option<Session>| {
                 session.is_none_or(|session| number(session.seq) && session.client.born <= MAX_NUMBER)
             };
             let is_valid_command = match &entry.command {
                 Command::Noop => true,
+                // `Names` tells the cluster each node's disk, and `Readmit` replaces a lost one.
                 Command::Names(names) => names.disks.keys().all(node),
                 Command::Readmit { node: peer, .. } => node(peer),
                 Command::Append { session: of, text } => text.len() <= MAX_TEXT_BYTES && session(of),
@@ -85,8 +94,10 @@ fn is_readable(record: &Record) -> bool {
     }
 }
 
-/// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else. Never scans beyond the end of an
-/// entry's text, which keeps the search for later records in `log_text.rs` linear.
+/// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else.
+///
+/// Never scans beyond the end of an entry's text. After a damaged line, `log_text.rs` tries this parser at many
+/// offsets, and would otherwise take quadratic time.
 pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;

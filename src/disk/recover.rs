@@ -1,4 +1,8 @@
 //! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O.
+//!
+//! A *batch* is a group of records that is written and synced together. A *torn write* is a batch that a crash left
+//! incomplete. Every file but the first has an *opening batch* after its header. That batch names the *base*, the last
+//! entry of the file's snapshot, and repeats the state after it.
 
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned};
 use crate::types::SnapshotMeta;
@@ -6,13 +10,13 @@ use crate::types::SnapshotMeta;
 /// The state recovered from all log files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// The state after replaying all files, with the details of the last one.
+    /// The state after replaying all files, and the layout of the active file.
     pub log: Scanned,
     /// The number of the snapshot that precedes the log, if any.
     pub snapshot: Option<u64>,
     /// The number of the last valid log file, which new batches are appended to.
     pub active: u64,
-    /// A description of the write that a crash interrupted, if any. Starts with the file name.
+    /// A message for the operator about the torn write, if there was one. Starts with the file name.
     pub torn: Option<String>,
     /// The numbers of the log files that are incomplete or covered by the snapshot. They must be durably removed before
     /// anything is appended.
@@ -25,7 +29,9 @@ pub struct Recovered {
 /// a torn write. If that file's opening batch is incomplete, or refers to a snapshot that was never installed, the file
 /// is discarded and the previous one becomes the active file.
 pub(super) struct Recovery {
+    /// The file number and the metadata of the newest snapshot.
     snapshot: Option<(u64, SnapshotMeta)>,
+    /// The numbers of the first and the last file to replay.
     first: u64,
     last: u64,
     /// The state recovered from the files read so far.
@@ -67,6 +73,7 @@ impl Recovery {
         let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
         let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
+        // `unfounded` means that neither a snapshot nor an earlier file contains this file's base.
         let Scanned { owner, last_batch, valid_len, unfounded, .. } = log;
         let torn = log.torn.take();
         let is_incomplete = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);

@@ -1,4 +1,9 @@
 //! Snapshot files: writing a local snapshot, receiving one from the leader, and reading one in chunks for a follower.
+//!
+//! - Local: [`Sealed`] is the job that writes a snapshot, and [`Made`] is the finished file.
+//! - From the leader: [`Receiver`] writes the chunks, and [`Stored`] is the finished file.
+//!
+//! Both kinds have a temporary name until the Raft loop makes them the current [`SnapshotFile`].
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -18,8 +23,8 @@ use crate::types::{Identity, SnapshotMeta};
 /// The buffer size for reading a snapshot.
 const READ_BYTES: usize = 64 * 1024;
 
-/// A snapshot is synced whenever this many bytes have been written. Syncs of the log have to wait for a snapshot's
-/// sync, and syncing a gigabyte at once would take seconds.
+/// A snapshot is synced whenever this many bytes have been written. A sync of the log has to wait for a snapshot's sync
+/// in progress. Syncing a gigabyte at once would therefore stall the log for seconds.
 const SYNC_BYTES: usize = 4 * 1024 * 1024;
 
 /// A file writer that syncs after every `SYNC_BYTES` bytes.
@@ -63,9 +68,10 @@ impl Write for SyncingWriter {
 /// snapshot has replaced it and the file is unlinked.
 #[derive(Debug)]
 pub struct SnapshotFile {
+    /// The `N` in `snapshot.N`.
     pub(super) number: u64,
     meta: SnapshotMeta,
-    /// Senders hold the lock for one chunk at a time. The Raft loop never takes it.
+    /// Each sending thread holds the lock for one chunk at a time. The Raft loop never takes it.
     file: Mutex<File>,
 }
 
@@ -154,13 +160,15 @@ impl TempSnapshot {
     }
 }
 
-/// A job that writes a snapshot outside the Raft loop, to replace the files sealed by
-/// [`Wal::rotate`](super::Wal::rotate).
+/// A job that writes a snapshot outside the Raft loop. [`Wal::rotate`](super::Wal::rotate) creates it when it closes
+/// ("seals") a log file. The snapshot will replace that file and all earlier ones.
 #[derive(Debug)]
 pub struct Sealed {
     pub(super) dir: PathBuf,
+    /// The `N` of the future `snapshot.N`.
     pub(super) number: u64,
-    /// The last entry that the snapshot covers, which is the base of the log file with the same number.
+    /// The last entry that the snapshot covers (`last`), and the log's checksum up to that entry (`sum`). The log file
+    /// `wal.N` continues after this entry.
     pub(super) base: LogEnd,
     /// A copy of the state machine as of `base`. It shares its strings with the original.
     pub(super) store: Store,
@@ -203,8 +211,8 @@ impl Sealed {
     }
 }
 
-/// Returns whether the file has the length and checksum in `meta`. Does not parse the file: tests check that the parser
-/// accepts everything that the writer produces.
+/// Returns whether the file has the length and checksum in `meta`. Parsing the file is unnecessary, because tests check
+/// that the parser accepts everything that the writer produces.
 fn matches_meta(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
     file.seek(SeekFrom::Start(0))?;
     let (mut bytes, mut crc) = (0, 0);
@@ -217,6 +225,7 @@ fn matches_meta(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
     }
 }
 
+/// Parses a snapshot file, and returns its metadata and its state machine.
 pub(super) fn load(path: &Path, file: &File) -> Result<(SnapshotMeta, Store), DiskError> {
     snapshot::read(&mut BufReader::with_capacity(READ_BYTES, file)).map_err(|error| match error {
         SnapshotError::Io(error) => DiskError::io(path, "read the snapshot", &error),
@@ -274,7 +283,7 @@ impl Stored {
         &self.store
     }
 
-    /// Returns the cluster id and the registered disks in the snapshot.
+    /// Returns the cluster id in the snapshot, and the id of the data directory ("disk") that each node must use.
     pub fn identity(&self) -> &Identity {
         self.store.identity()
     }

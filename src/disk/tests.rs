@@ -1,4 +1,8 @@
 //! Tests of a single log file: truncation and corruption at every byte, and opening real directories.
+//!
+//! A *batch* is a group of records that is written and synced together; the file's header is batch 1. A *torn write* is
+//! a batch that a crash left incomplete. A *disk* id is the random id of a data directory. `Opened::notes` holds the
+//! messages that startup prints for the operator.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};
@@ -56,7 +60,7 @@ pub(super) fn entry(index: u64, term: u64, text: &str) -> Record {
     })
 }
 
-/// Returns five batches that contain every kind of record except a base.
+/// Returns five batches that contain every kind of record except `Record::Base`, which only later files have.
 fn batches() -> Vec<Vec<Record>> {
     let session = Some(Session { client: ClientId { born: 1, nonce: 0xfeed }, seq: 1 });
     let with_session = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
@@ -156,7 +160,7 @@ fn truncation_at_any_byte_recovers_complete_batches() {
 #[test]
 fn torn_tail_with_nuls_or_garbage_is_truncated() {
     let (log, ends) = encode_log(&OWNER, &batches());
-    // Start after the header, because the file cannot grow beyond it until it is synced.
+    // Start after the header. Nothing else is written until the header is synced, so no garbage can follow a torn one.
     for len in ends[0]..log.len() {
         for fill in [&b"\0"[..], b"\n", b"x", b"\xff", b"00000000 9.1/1 vote term=9 for=none\n"] {
             let mut torn = log[..len].to_vec();
@@ -386,7 +390,8 @@ fn failed_write_or_sync_closes_the_log_permanently() {
     }
 }
 
-/// A mock disk that accepts half of the first write, and then fails the given number of writes with `StorageFull`.
+/// A mock disk that accepts half of any write at offset 0. It fails writes at other offsets with `StorageFull`, as many
+/// times as the second field says.
 struct FullDisk(Cursor<Vec<u8>>, u32);
 
 impl Write for FullDisk {

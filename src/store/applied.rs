@@ -1,4 +1,7 @@
 //! The result of applying an entry to the state machine.
+//!
+//! A client numbers the requests of its *session*, so that the store can recognize a retry. The store caches the last
+//! [`SESSION_ANSWERS`] results of each session.
 
 use std::fmt;
 
@@ -12,12 +15,13 @@ pub enum Applied {
     Ok(EntryId),
     /// The request is a retry. The given earlier entry already applied it, so it was skipped.
     Repeated(EntryId),
-    /// The entry has no client request: it is a new leader's no-op, or registers disks.
+    /// The entry has no client request. It is a new leader's no-op, or records the ids of the nodes' data directories.
     Noop,
-    /// The given entry readmitted a node with its new disk.
+    /// The given entry allowed a node that lost its data to rejoin with a new data directory.
     Readmitted(EntryId),
     /// Entry `id` rejected the write, because the list would exceed [`MAX_LIST_BYTES`] or [`MAX_LIST_VALUES`], or the
-    /// store would exceed [`MAX_KEYS`] or [`MAX_KEPT_BYTES`]. Nothing changed, and a retry gets the same result.
+    /// store would exceed [`MAX_KEYS`] or its memory limit, [`MAX_KEPT_BYTES`]. Nothing changed, and a retry gets the
+    /// same result.
     Full { id: EntryId },
     /// The request was rejected, because the session's next sequence number is `expected`.
     Gap { expected: u64 },

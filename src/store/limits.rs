@@ -1,19 +1,23 @@
 //! The size limits of the store. None depends on time, so all nodes enforce them identically.
+//!
+//! The store maps keys to lists of strings. The list under the key `log` holds the strings of `append` requests, and is
+//! exempt from these limits.
 
 use crate::types::{MAX_TEXT_BYTES, MAX_VALUES};
 
-/// The maximum total length of one list's strings, in bytes (1 MiB). Does not apply to the lab's log.
+/// The maximum total length of one list's strings, in bytes (1 MiB).
 pub const MAX_LIST_BYTES: usize = 1024 * 1024;
-/// The maximum number of strings in one list. Does not apply to the lab's log.
+/// The maximum number of strings in one list.
 pub const MAX_LIST_VALUES: usize = 64 * 1024;
-/// The maximum number of keys, not counting the lab's log.
+/// The maximum number of keys.
 pub const MAX_KEYS: usize = 64 * 1024;
 /// The maximum estimated memory for all keys and their lists (64 MiB). A key counts as its length plus
 /// `KEY_OVERHEAD_BYTES`, and a string as its length plus `VALUE_BYTES`.
 pub const MAX_KEPT_BYTES: usize = 64 * 1024 * 1024;
-/// The estimated memory per key besides its text: the tree slot, the list header, and allocator overhead.
+/// The estimated memory per key besides its text: the map entry, the list header, and allocator overhead.
 pub(super) const KEY_OVERHEAD_BYTES: usize = 192;
-/// The maximum number of sessions. Beyond this, the least recently used session is evicted.
+/// The maximum number of client sessions, which the store keeps to recognize retries. Beyond this, the least recently
+/// used session is evicted.
 pub const MAX_SESSIONS: usize = 1024;
 /// The number of results cached per session, which is also the maximum number of requests that a client may have in
 /// flight. All sessions together use at most about 4 MiB.

@@ -4,8 +4,8 @@
 //! therefore depends only on the entries, never on a clock, a random number or a client's address. For the same reason,
 //! its limits count entries, strings and bytes rather than time.
 //!
-//! The list under [`LOG_KEY`] is the *lab's log*, which holds the strings of `append` requests. Unlike other lists, it
-//! is append-only and stores each string with the `index@term` of its entry.
+//! The list under [`LOG_KEY`] is called the *lab's log*. It holds the strings of `append` requests, and is not the Raft
+//! log. Unlike other lists, it is append-only and stores each string with the `index@term` of its entry.
 //!
 //! - `strings`: the lab's log
 //! - `sessions`: exactly-once semantics
@@ -70,15 +70,16 @@ fn total_len(values: &[Arc<str>]) -> usize {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     last_applied: Index,
-    /// The lab's log, in entry order. Its indexes have gaps where an entry added no string, and all strings of one
-    /// `append-to` have the same id. The strings share their memory with the Raft log.
+    /// The lab's log, in entry order. An entry may add no string, or several with the same entry id. The strings share
+    /// their memory with the Raft log.
     strings: LogStrings,
     /// The lists of all keys except [`LOG_KEY`]. Clones of the store share each list, copy-on-write.
     lists: BTreeMap<Arc<str>, Arc<List>>,
     /// The estimated memory use of `lists` in bytes.
     memory_bytes: usize,
     sessions: Sessions,
-    /// The cluster id and the disks registered by applied entries. Kept here so that snapshots include them.
+    /// The cluster id, and the id of the data directory ("disk") that each node must use. `Names` entries set these
+    /// ids, and a `Readmit` entry replaces a lost disk. Kept here so that snapshots include them.
     identity: Identity,
 }
 
@@ -104,9 +105,10 @@ impl Store {
         }
     }
 
-    /// Returns whether this store can be a later state of `earlier` with `entries` applied. It must contain all strings
-    /// of that state's lab's log, and each list must have been last changed by the same entry or a later one. A
-    /// diverged history that changed a list later is not detected.
+    /// Returns whether this store can descend from the state that results from applying `entries` to `earlier`.
+    ///
+    /// The lab's log of that state must be a prefix of this store's. Each of its lists must have been last changed here
+    /// by the same entry or a later one. The check therefore misses a diverged history that changed the list later.
     pub fn descends_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));
@@ -117,7 +119,8 @@ impl Store {
         self.strings.starts_with(&earlier.strings) && earlier.lists.iter().all(is_same_or_later)
     }
 
-    /// Runs `op`, unless the session check finds that the request is a retry, out of order, or expired.
+    /// Runs `op` for the request in entry `id`, unless the request is a retry, is out of order, or has an expired
+    /// session.
     fn apply_once(&mut self, session: Option<Session>, id: EntryId, op: impl FnOnce(&mut Store) -> Applied) -> Applied {
         let Some(session) = session else { return op(self) };
         if let Some(result) = self.sessions.check(id, session) {
@@ -156,7 +159,8 @@ impl Store {
         &self.sessions.states
     }
 
-    /// Returns the eviction watermark: all sessions last used at or before this index are evicted. 0 if none is.
+    /// Returns the eviction watermark: all sessions last used at or before this index are evicted. Returns 0 if no
+    /// session has been evicted.
     pub fn evicted_through(&self) -> Index {
         self.sessions.evicted_through
     }
@@ -184,7 +188,8 @@ impl Store {
         let new_total = self.memory_bytes - old_size + memory_size(&write.key, values, bytes);
         let grows = new_total > self.memory_bytes;
         let store_full = (grows && new_total > MAX_KEPT_BYTES) || (old.is_none() && keys >= MAX_KEYS);
-        // Entries that precede the cluster id were written in format 1, which had no store-wide limits.
+        // The store-wide limits apply only once the cluster id is set. Earlier entries come from releases that had no
+        // such limits (data format 1), and must have the same result when they are replayed.
         let limits_apply = self.identity.cluster.is_some();
         if values > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limits_apply && store_full) {
             return Applied::Full { id };

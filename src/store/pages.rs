@@ -1,4 +1,7 @@
 //! Paginated reads of the store. A page is limited by its number of items and its size in bytes.
+//!
+//! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *lab's log*, holds the strings of
+//! `append` requests. It is stored separately in `Store::strings`, and can also be read by Raft log index.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -24,7 +27,7 @@ pub struct ListPage {
     pub next: u64,
     /// The number of strings in the whole list.
     pub total: u64,
-    /// The last entry that changed the list. Pages with the same value come from the same version of the list.
+    /// The last entry that changed the list. Two pages come from the same version of the list if this id is equal.
     pub changed: EntryId,
 }
 
@@ -41,12 +44,13 @@ impl Store {
     /// Returns a page of the lab's log, starting at log index `from`, with at most `max_count` strings and `max_bytes`
     /// encoded bytes.
     ///
-    /// An entry is never split, because pages are requested by index. The first entry is included even if it exceeds
-    /// the limits, so that the reader always makes progress.
+    /// The strings of one entry are never split across pages, because pages are requested by index. The first entry is
+    /// included even if it exceeds the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
         let start = self.strings.place_of(from);
         let texts = self.strings.since(start).map(|(_, text)| text);
         let mut end = start + count_fitting(texts, max_count, max_bytes);
+        // Move `end` back to the start of its entry. If the page is then empty, include that whole entry instead.
         if let Some((next, _)) = self.strings.since(end).next() {
             end = self.strings.place_of(next.index);
             if end == start {

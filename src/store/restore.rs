@@ -1,7 +1,11 @@
 //! Rebuilds a store from the items of a snapshot.
 //!
-//! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The
-//! store-wide limits are not checked, because they apply only to new entries.
+//! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
+//! the number of keys and on total memory are not checked, because data from old releases may exceed them.
+//!
+//! The *lab's log* is the list under [`LOG_KEY`], which holds the strings of `append` requests. A *disk* is a node's
+//! data directory, identified by a random id. A *session* holds a client's recent results (`answers`), so that a retry
+//! is not applied twice.
 
 use std::sync::Arc;
 
@@ -16,6 +20,7 @@ use crate::types::{
 /// lab's log, each key followed by its values, and the sessions.
 #[derive(Debug)]
 pub struct Restore {
+    /// The last entry that the snapshot covers.
     last: EntryId,
     store: Store,
     /// The number and total length of the strings that the most recent entry added to the lab's log.
@@ -23,7 +28,8 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Starts with an empty store whose last applied entry is `last`.
+    /// Starts with an empty store whose last applied entry is `last`. All sessions last used at or before the index
+    /// `evicted_through` have been evicted.
     pub fn new(last: EntryId, evicted_through: Index) -> Result<Restore, String> {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
@@ -38,7 +44,7 @@ impl Restore {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Adds the registered disk of the next node.
+    /// Adds the disk that the next node must use. `disk.since` is the entry that replaced a lost disk with it, or zero.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
             self.check_covered(disk.since)?;
@@ -118,6 +124,7 @@ impl Restore {
                 "session {client} has {actual} answers, through number {last_seq} there are {expected}"
             ));
         }
+        // `born` is an index that precedes all entries of the session.
         let mut previous = EntryId { index: client.born, term: 0 };
         for id in &state.answers {
             if !follows(previous, *id) || !is_in_log(*id, self.last) {
@@ -136,6 +143,7 @@ impl Restore {
         Ok(())
     }
 
+    /// Returns the store. Fails if sessions were evicted although the session table is not full.
     pub fn finish(self) -> Result<Store, String> {
         let (count, evicted) = (self.store.session_states().len(), self.store.evicted_through());
         if evicted > 0 && count != MAX_SESSIONS {

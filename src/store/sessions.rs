@@ -7,18 +7,18 @@
 //! preceding request is missing and may still arrive. The store caches [`SESSION_ANSWERS`] results per session, so a
 //! client may have that many requests in flight.
 //!
-//! An append to a full list also consumes its number: once the client has been told that nothing was appended, a
-//! delayed duplicate must not succeed.
+//! A write that a size limit rejects also consumes its number: once the client has been told that nothing was written,
+//! a delayed duplicate must not succeed.
 //!
 //! # Implicit registration
 //!
 //! In the thesis, a separate log entry registers a session. Here the client's first request does, so the store must
 //! distinguish a new session from an evicted one. Otherwise it would apply an evicted session's retry a second time.
 //!
-//! For this, a session id contains `born`, an index that was committed before the session's first request. All entries
-//! of an evicted session have indexes in `born + 1..=evicted_through`. An unknown session with
-//! `born >= evicted_through` must therefore be new. One with `born < evicted_through` may have been evicted, and is
-//! rejected.
+//! To tell them apart, a session id contains `born`, a log index that was committed before the session's first request.
+//! The store also tracks `evicted_through`, the highest index at which any evicted session was used. All entries of an
+//! evicted session have indexes in `born + 1..=evicted_through`. An unknown session with `born >= evicted_through` must
+//! therefore be new. One with `born < evicted_through` may have been evicted, and is rejected.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -31,9 +31,10 @@ use crate::types::{ClientId, EntryId, Index, Session};
 pub struct SessionState {
     /// The sequence number of the last applied request.
     pub last_seq: u64,
-    /// The entries that applied the last [`SESSION_ANSWERS`] requests at most, oldest first.
+    /// The cached results: for each recent request, the entry that handled it. Oldest first, and at most
+    /// [`SESSION_ANSWERS`].
     pub answers: VecDeque<EntryId>,
-    /// The indexes of the entries in `answers` that were rejected because a size limit was reached.
+    /// The indexes of those entries in `answers` whose write was rejected because the list or the store was full.
     pub full: BTreeSet<Index>,
     /// The index of the last entry that used the session.
     pub last_used: Index,
@@ -55,7 +56,8 @@ impl Sessions {
     pub(super) fn check(&mut self, id: EntryId, session: Session) -> Option<Applied> {
         let Session { client, seq } = session;
         let Some(state) = self.states.get_mut(&client) else {
-            // A session with `born >= id.index` is forged, or belongs to another log.
+            // `born` must precede all entries of its session. Otherwise the session id is forged, or comes from another
+            // cluster.
             return if client.born < self.evicted_through || client.born >= id.index {
                 Some(Applied::Expired)
             } else if seq != 1 {

@@ -19,10 +19,13 @@
 //! - The header gives the last included entry (`last`), the log's running checksum up to that entry (`sum`), the index
 //!   up to which sessions are evicted (`evicted`), and the number of items of each kind. The items follow in the same
 //!   order, sorted within each kind.
+//! - A `disk` line gives the id of the data directory that a node must use. `since` is the entry that replaced the
+//!   node's lost directory with this one, or `0@0`.
+//! - The `string` lines hold the list of `append` requests, each string with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.
-//! - In a `session` line, `last` is the last sequence number, and `used` is the index of the last entry that used the
-//!   session. The cached results follow, oldest first. Each is the entry that applied the request, with the prefix
-//!   `full=` if a size limit rejected it.
+//! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
+//!   is the index of the last entry that used the session. The cached results (`answers` in the code) follow, oldest
+//!   first. Each is the entry that applied the request, with the prefix `full=` if a size limit rejected it.
 //! - The last line gives the number of lines, including itself, and the CRC-32 of all preceding lines.
 //!
 //! The encoding is canonical, so snapshots with the same `last` are byte-identical on all nodes. [`read`] validates its
@@ -49,8 +52,8 @@ const VERSION: &str = "2";
 /// Output is buffered until it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
-// Every line must fit. Escaping expands a byte to at most six. A cached result is at most 39 bytes: ` full=` and an id
-// with two 16-digit numbers.
+// Every line must fit in `MAX_LINE_BYTES`. Escaping expands a byte to at most six. A session has up to
+// `SESSION_ANSWERS` cached results, each of at most 39 bytes: ` full=` and an id with two 16-digit numbers.
 const _: () = assert!(6 * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + 256 <= MAX_LINE_BYTES);
 const _: () = assert!(SESSION_ANSWERS * 39 + 256 <= MAX_LINE_BYTES);
 
@@ -267,7 +270,9 @@ impl<R: BufRead> SnapshotReader<'_, R> {
 /// The first line of a snapshot. The fields from `clusters` on are item counts.
 struct Header {
     last: EntryId,
+    /// The log's running checksum up to `last`.
     sum: u32,
+    /// The index up to which sessions are evicted.
     evicted: u64,
     clusters: u64,
     disks: u64,

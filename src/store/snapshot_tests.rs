@@ -1,3 +1,8 @@
+//! Tests of the snapshot format: round trips, and the rejection of damaged or impossible snapshots.
+//!
+//! A *session* numbers a client's requests, so that the store can recognize retries. In its id, `born` is a log index
+//! that precedes the session's first request. A *disk* id identifies a node's data directory.
+
 use std::collections::BTreeMap;
 use std::io::BufReader;
 
@@ -50,7 +55,7 @@ fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &
     Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
 }
 
-/// Returns the first command of a log, which sets the cluster id and registers a disk.
+/// Returns the first command of a log, which sets the cluster id and the disk id of node 1.
 fn register_disk(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
     Command::Names(Names { cluster: Some(ClusterId(disk)), disks }.into())
@@ -81,7 +86,7 @@ fn example() -> History {
     history
 }
 
-/// Returns a random valid command. Uses few sessions, so that retries and gaps are frequent.
+/// Returns a random valid command. Uses few sessions, so that retries and skipped sequence numbers are frequent.
 fn random_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
     let client = ClientId { born: random.below(store.last_applied() + 1), nonce: random.below(3) };
     let client = if random.one_in(3) { client } else { ClientId { born: 0, nonce: random.below(5) } };

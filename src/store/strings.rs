@@ -1,4 +1,7 @@
-//! The lab's log: an append-only list of strings that is cheap to clone.
+//! The *lab's log*: the list of the strings that clients have appended. It is append-only and cheap to clone.
+//!
+//! It is part of the state machine, and distinct from the Raft log. A *position* counts strings, while an *index*
+//! counts Raft entries. One entry can add any number of strings.
 
 use std::sync::Arc;
 
@@ -54,8 +57,8 @@ impl LogStrings {
         self.since(0)
     }
 
-    /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`,
-    /// because logs that have diverged never match again.
+    /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`.
+    /// That is enough, because each string carries its entry id, and Raft logs that have diverged never match again.
     pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
         let start = earlier.len().saturating_sub(CHUNK_LEN);
         self.since(start).take(earlier.len() - start).eq(earlier.since(start))

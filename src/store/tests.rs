@@ -1,3 +1,8 @@
+//! Tests of the state machine: writes, size limits, pagination and client sessions.
+//!
+//! A *session* numbers a client's requests, so that the store can recognize retries. In its id, `born` is a log index
+//! that precedes the session's first request. The *lab's log* is the append-only list under the key `log`.
+
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};
 use super::*;
@@ -82,7 +87,7 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     for client in &clients {
         fixture.append(*client, 1);
     }
-    // A retry and a gap refresh the first two sessions, so the third is the least recently used.
+    // A retry and an out-of-order request refresh the first two sessions, so the third is the least recently used.
     fixture.append(clients[0], 1);
     fixture.append(clients[1], 9);
     let third_used = 3;
@@ -93,7 +98,8 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     assert!(matches!(fixture.append(clients[1], 2), Applied::Ok(_)));
     assert_eq!(fixture.append(clients[2], 2), Applied::Expired);
     assert!(matches!(fixture.append(clients[3], 2), Applied::Ok(_)));
-    // A session with `born == evicted_through` cannot have been evicted, so it is accepted as new.
+    // An evicted session was last used after its `born`, and at or before `evicted_through`. A session with
+    // `born == evicted_through` therefore cannot have been evicted, and is accepted as new.
     assert!(matches!(fixture.append(ClientId { born: third_used, nonce: 5 }, 1), Applied::Ok(_)));
 }
 
@@ -121,7 +127,7 @@ fn pages_respect_limits_and_point_to_the_next_page() {
             let page = fixture.store.strings_from(from as u64 + 1, count, bytes);
             let end = from + count_fitting(&entries[from..], count, bytes);
             let texts: Vec<&str> = page.strings.iter().map(|(_, text)| &**text).collect();
-            // The last page also skips the entry that wrote the other key.
+            // After the last page, `next` also skips the entry that wrote the key "a".
             let next = if end == entries.len() { end + 2 } else { end + 1 };
             assert_eq!((texts, page.next), (entries[from..end].concat(), next as u64), "{from} {count} {bytes}");
         }
@@ -278,7 +284,8 @@ fn number_of_keys_is_limited() {
     assert!(matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_)), "a key that is there goes on");
 }
 
-/// Format 1 had neither store-wide limits nor an entry that sets the cluster id.
+/// Old releases (data format 1) had no store-wide limits, and set no cluster id. The limits therefore apply only once
+/// the cluster id is set.
 #[test]
 #[ignore = "long"]
 fn data_written_before_the_limits_is_kept() {
@@ -329,6 +336,7 @@ fn rejected_append_consumes_its_sequence_number() {
     assert!(fixture.store.session_states()[&client].full.is_empty());
 }
 
+/// A `Readmit` entry lets a node that lost its data rejoin with a new disk (data directory).
 #[test]
 fn latest_readmitted_disk_of_each_node_is_kept() {
     let mut fixture = Fixture::default();
