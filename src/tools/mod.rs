@@ -1,8 +1,8 @@
 //! Library code that only the client uses. It is built with the feature `client`.
 //!
 //! - [`session`]: the client's request logic: which node to contact, and when to retry.
-//! - [`verify`]: checks the log output of a run against the rules of Raft. It shares no code with the algorithm.
-//! - [`play`]: a cluster in virtual time that follows a *story*, a script with one step per line.
+//! - [`verify`]: checks the log output of a cluster against the rules of Raft. It shares no code with the algorithm.
+//! - [`play`]: a simulated cluster that runs in virtual time, driven by a script with one command per line.
 //!
 //! Programs use them as `raft_lab::session`, `raft_lab::verify` and `raft_lab::play`.
 

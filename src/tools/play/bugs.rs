@@ -1,12 +1,13 @@
-//! Deliberate bugs for stories in which the player must find the bug. Each breaks one rule of Figure 2.
+//! Deliberate bugs for exercises in which the user must find the bug in a simulated cluster. Each breaks one rule of
+//! the Raft paper's Figure 2. All other decisions are delegated to [`Paper`], the correct rules.
 
 use crate::raft::rules::{Paper, Rules};
 use crate::trust::TrustRules;
 use crate::types::message::{Body, Message};
 use crate::types::{EntryId, NodeId, Term};
 
-/// A bug that all nodes of a story share. Stories select it by number (`bug=1` is the first), because a name would
-/// reveal the solution.
+/// A bug that all nodes of the cluster share. A script selects it by number (`bug=1` is the first), because a name
+/// would reveal the solution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// Grants every vote request, even after voting for another candidate in the same term (§5.2).
@@ -15,14 +16,14 @@ pub enum Bug {
     HalfIsMajority,
     /// Commits an entry from an older term as soon as a majority has it (Figure 8).
     CountsOldEntries,
-    /// Loses its vote in a crash (Figure 2, "persistent state"). This bug is in the disk, not in the rules: see
-    /// `VirtualCluster::crash`.
+    /// Loses its vote in a crash (Figure 2, "persistent state"). `VirtualCluster::crash` implements this bug, by
+    /// erasing the vote from the disk.
     ForgetsVote,
     /// Votes for a candidate whose log is less up-to-date than its own (§5.4.1).
     VotesForAnyLog,
-    /// Counts a vote from an earlier term in the current election (xraft #33).
+    /// Counts a vote from an earlier term in the current election. The library xraft had this bug (#33).
     BelievesOldVotes,
-    /// Compares only the log lengths to decide "at least as up-to-date" (openraft a48a3282).
+    /// Compares only the log lengths to decide "at least as up-to-date". The library openraft had this bug (a48a3282).
     ComparesLengths,
 }
 
@@ -42,6 +43,7 @@ impl Bug {
     }
 }
 
+/// No bug changes the rules for nodes that have lost their disk, so the defaults apply.
 impl TrustRules for Bug {}
 
 impl Rules for Bug {
@@ -65,7 +67,8 @@ impl Rules for Bug {
         }
     }
 
-    /// Disables the content check, so that the story can show the diverging logs that a bug produces.
+    /// Disables an extension in which followers compare log checksums with the leader. The user can then see the
+    /// diverging logs that a bug produces.
     fn compares_contents(&self) -> bool {
         false
     }

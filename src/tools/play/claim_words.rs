@@ -1,4 +1,5 @@
-//! Formats a claim as a sentence: `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
+//! Formats a claim, an assertion about the nodes' log output, as an English sentence. For example,
+//! `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
 
 use super::{Claim, Subject, Word};
 use crate::text::{join_with_and, quote};
@@ -51,6 +52,7 @@ impl Claim {
         let Some((_, phrase)) = PHRASES.iter().find(|(known, _)| *known == pattern.join(" ")) else {
             return format!("{subject} logged {}{term_suffix}", values.join(" "));
         };
+        // Replace each placeholder in the phrase with the claim's word at the same placeholder in the pattern.
         let value = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
         let phrase: Vec<&str> = phrase.split(' ').map(|word| value(word).map_or(word, |i| &values[i])).collect();
         format!("{subject} {}{term_suffix}", phrase.join(" "))

@@ -1,10 +1,15 @@
-//! Claims: assertions about a story's log output, such as `see 2 3: COMMIT "SET 5"` or `never TRUNCATE "SET 5"`.
+//! Claims: the assertions in a *story*, a script that drives a simulated cluster. A claim is about the nodes' log
+//! output, such as `see 2 3: COMMIT "SET 5"` or `never TRUNCATE "SET 5"`.
 //!
-//! A line matches if it contains all words of the claim in order. A string or an entry id also matches a line whose
-//! range of entries includes that entry (see [`Entries`]). A claim may only use the stable words in [`LINE_FORMATS`],
-//! because stories are kept for years, and because a typo would make `never` always true.
+//! A log line has the columns time, node, term, role and *topic* (the kind of event, such as `COMMIT`), and then a
+//! message. It matches if it contains all words of the claim in order. A string or an entry id also matches a line
+//! whose range of entries includes that entry (see [`Entries`]).
 //!
-//! `see judge: election-safety` applies to the whole run: it holds if the run violates that Raft property.
+//! A claim may only use the stable words in [`LINE_FORMATS`]. Users keep stories for years, so other wording may have
+//! changed. The restriction also catches typos, which would make `never` always true.
+//!
+//! A `judge:` claim runs a safety checker on the whole run. `see judge: election-safety` holds if the run violates that
+//! Raft property.
 
 #[path = "claim_words.rs"]
 mod claim_words;
@@ -50,7 +55,7 @@ const LINE_FORMATS: [&str; 24] = [
 ];
 /// The columns before the topic.
 const COLUMNS: &str = "node_1 t1 LEADER";
-/// A client's line consists of one of these requests, its strings, and one of [`REPLIES`].
+/// A client's output line consists of one of these requests, its strings, and one of [`REPLIES`].
 const REQUESTS: [&str; 4] = ["append", "put", "append-to", "read"];
 const REPLIES: [&str; 5] = ["ok entry", "redirect node_1", "no leader", "unknown", "nothing"];
 /// Words that are ignored. They are allowed because users copy them from log lines.
@@ -80,9 +85,12 @@ enum Subject {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Word {
+    /// An entry id, such as `2@1`.
     Entry(EntryId),
     Term(Term),
+    /// A string that a client writes or reads.
     Text(Arc<str>),
+    /// A keyword, a role or a node name.
     Other(String),
 }
 
@@ -94,7 +102,7 @@ pub enum Finding {
     /// A `see` claim failed: node `by` (or any node or client, if `None`) has no matching line. `nearest` is the line
     /// that matches the most words of the claim.
     Missing { by: Option<NodeId>, nearest: Option<usize> },
-    /// A `never` claim failed: this line matches.
+    /// A `never` claim failed: the line at this index matches.
     Came(usize),
     /// A `see judge:` claim failed: the run does not violate this property.
     Kept(Property),
@@ -138,7 +146,8 @@ impl Claim {
     fn validate(&self) -> Result<(), String> {
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
         let is_client = self.by == Subject::Client;
-        // Lower-case `leader` is a word in a line's message, where it often refers to another node.
+        // Upper-case `LEADER` matches the role column. Lower-case `leader` matches a word in the message, where it
+        // often refers to another node. Without a topic or `->`, it is probably a mistake.
         if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
             return Err("write LEADER in upper case for the node's own role".to_string());
         }
@@ -180,7 +189,7 @@ impl Claim {
         if self.asks_judge() { 8 } else { self.words.len() }
     }
 
-    /// Returns true for a `judge:` claim.
+    /// Returns true for a `judge:` claim, which runs the safety checker.
     pub fn asks_judge(&self) -> bool {
         matches!(self.by, Subject::Judge(_))
     }
@@ -201,11 +210,13 @@ impl Claim {
                 Some((lines, _)) => Finding::Holds(lines),
             };
         }
+        // The nodes that still lack a matching line. `None` stands for any node, or for the client.
         let mut missing = match &self.by {
             Subject::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
             Subject::AnyNode | Subject::Client | Subject::Judge(_) => vec![None],
         };
         let queries: Vec<Sought> = self.words.iter().map(|word| word.query(entries)).collect();
+        // Returns the item of that list that a line counts for, or `None` if the claim does not apply to the line.
         let by = |event: Option<&Event>| match (&self.by, event) {
             (Subject::AnyNode, Some(_)) | (Subject::Client, None) => Some(None),
             (Subject::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
@@ -240,7 +251,8 @@ impl Claim {
     }
 }
 
-/// Returns whether the line's topic is compatible with the claim. A plain `VOTE` does not match a pre-vote line.
+/// Returns whether the line's topic is compatible with the claim, whose words are given as in [`Word::kind`]. `VOTE`
+/// without `pre-vote` does not match a pre-vote line.
 fn topic_can_match(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
     let Some(topic) = event.map(|event| event.fact.topic()) else { return true };
     let is_pre_vote = topic == "VOTE" && text.contains(" pre-vote ");
@@ -322,6 +334,7 @@ impl Word {
         }
     }
 
+    /// Returns the entries that contain this string. The result is empty for any other kind of word.
     fn query<'a>(&self, entries: &'a Entries) -> Sought<'a> {
         if let Word::Text(text) = self { entries.seek(text) } else { Sought::default() }
     }
@@ -340,8 +353,8 @@ impl Word {
     }
 }
 
-/// Returns whether `format` contains `kinds` in order. Unless `values_in_order` is set, strings and entry ids may
-/// appear anywhere.
+/// Returns whether `format` contains `kinds` (see [`Word::kind`]) in order. Unless `values_in_order` is set, strings
+/// and entry ids may appear anywhere.
 fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
     let mut rest = format.split(' ').peekable();
     let mut has = |kind: &str| {
@@ -418,6 +431,7 @@ impl WordParser<'_> {
         Ok(read)
     }
 
+    /// Suggests a correction for a word that is not allowed.
     fn help(&self, word: &str, known: &[&str]) -> String {
         let cases = [word.to_string(), word.to_uppercase(), word.to_lowercase()];
         let trim = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();

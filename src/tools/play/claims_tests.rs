@@ -1,3 +1,8 @@
+//! Tests for claims: the `see` and `never` assertions in a *story*, a script that drives a simulated cluster.
+//!
+//! `story` runs a script. In its result, `wrong` is the parse or execution error, and `broken()` lists the failed
+//! claims.
+
 use super::*;
 use crate::event::line::tests::SAMPLE;
 use crate::tools::play::{Said, story};
@@ -45,7 +50,7 @@ fn a_claim_holds_if_a_line_contains_its_words_in_order() {
     }
 }
 
-/// Otherwise a typo would make `never` always true.
+/// Without this check, a typo would make `never` always true.
 #[test]
 fn a_claim_that_can_never_match_is_an_error() {
     for (claim, expected) in [
@@ -76,7 +81,7 @@ fn a_claim_that_can_never_match_is_an_error() {
     }
 }
 
-/// Users keep stories for years, so these words must remain in the nodes' log lines.
+/// Users keep stories for years, so the words in `LINE_FORMATS` must remain in the nodes' log lines.
 #[test]
 fn every_line_format_matches_a_sample_log_line() {
     let kinds = |line: &str| -> Vec<String> {

@@ -1,4 +1,7 @@
-//! Client requests to virtual nodes, and their replies.
+//! Client requests to simulated nodes, and their replies.
+//!
+//! Each request has a *label*, such as `append "SET 5"`, which stands for its client in the simulation's output. An
+//! [`Answer`] is a reply in the client protocol.
 
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::raft::ready::{Committed, Refusal};
@@ -8,12 +11,12 @@ use crate::types::{Command, EntryId, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 impl VirtualCluster {
-    /// Submits write requests to a node in one batch. Each command has a label that identifies it in the run's output.
+    /// Submits labelled write requests to a node, which handles them in one step.
     pub fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
         self.submit(id, requests.into_iter().filter_map(|(label, cmd)| Some((label, Request::for_command(cmd)?))))
     }
 
-    /// Submits read requests to a node in one batch. Each is a pair of a label for the run's output and a key.
+    /// Submits read requests to a node, which handles them in one step. Each is a pair of a label and a key.
     pub fn read(&mut self, id: NodeId, reads: Vec<(String, String)>) -> Result<(), String> {
         let get = |key: String| Request::Get { key: key.into(), from: 1, local: false };
         self.submit(id, reads.into_iter().map(|(label, key)| (label, get(key))))
@@ -23,9 +26,11 @@ impl VirtualCluster {
     pub fn submit(&mut self, id: NodeId, requests: impl IntoIterator<Item = (String, Request)>) -> Result<(), String> {
         let (now, mut inputs) = (self.now, Vec::new());
         for (label, request) in requests {
+            // Each request counts as a move in the user's score.
             self.trace.extend([TraceItem::Move, TraceItem::Client { at: now, request: label.clone(), answer: None }]);
             match self.node(id).requests.submit(request, label, now) {
                 Asked::Algorithm(input) => inputs.push(input),
+                // A real node answers these requests without the algorithm. The simulation does not support them.
                 Asked::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
@@ -37,6 +42,7 @@ impl VirtualCluster {
         self.trace.push(TraceItem::Client { at: self.now, request, answer: Some(ClientAnswer { words, place }) });
     }
 
+    /// Replies to a request that the algorithm has rejected.
     pub fn refuse(&mut self, id: NodeId, token: Token, refusal: Refusal) {
         if let Some(response) = self.node(id).requests.refused(token, refusal) {
             let text = summarize_reply(&response, None);
@@ -44,6 +50,7 @@ impl VirtualCluster {
         }
     }
 
+    /// Applies a committed entry, and replies to its client if one is waiting.
     pub fn apply(&mut self, id: NodeId, Committed { entry, token }: Committed) {
         let node = self.node(id);
         let applied = node.store.apply(&entry);
@@ -54,6 +61,7 @@ impl VirtualCluster {
         }
     }
 
+    /// Replies to a linearizable read that the algorithm has confirmed.
     pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
         if let Some((Request::Get { key, .. }, request)) = node.requests.confirmed(token) {
@@ -63,7 +71,8 @@ impl VirtualCluster {
     }
 }
 
-/// Formats a reply in the short form that stories use. `applied` is the store's result, if the request was applied.
+/// Formats a reply in the short form that the simulation prints. `applied` is the state machine's result, if the
+/// request was applied.
 fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied: Option<Applied>) -> String {
     match (answer, applied) {
         (Answer::Appended(id), Some(Applied::Repeated(_))) => format!("ok {id} (its first place; not appended again)"),
@@ -84,7 +93,8 @@ fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied:
     }
 }
 
-/// Formats the list stored under `key`. For the lab's log, each string is preceded by its entry id.
+/// Formats the list stored under `key`. For [`LOG_KEY`], the list that `append` adds to, each string is preceded by its
+/// entry id.
 pub fn format_list(store: &Store, key: &str) -> String {
     let strings: Vec<String> = match store.lists().get(key) {
         _ if key == LOG_KEY => store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect(),

@@ -1,4 +1,4 @@
-//! Executes the instructions of a story in virtual time.
+//! Executes the instructions of a *story*, a script with one command per line, on the simulated cluster.
 
 use super::instruction::Instruction;
 use super::members::Direction;
@@ -7,15 +7,20 @@ use super::state::VirtualCluster;
 use crate::types::{LOG_KEY, NodeId};
 
 impl VirtualCluster {
+    /// Executes one instruction.
     pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
-        // Charge 1 per message in flight, because `MessageLog::record` scans all of them after each line.
+        // Charge the story's work budget. Each message in flight adds 1, because `MessageLog::record` scans all of them
+        // after each line.
         self.charge(STEP_COST + self.in_flight.len())?;
         match instruction {
+            // Comments, quiz questions, assertions and goals do not affect the cluster.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
+            // `lab` creates the cluster.
             Instruction::Lab { size, pre_vote, bug } => {
                 *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
+            // `vote` sends a single vote request, and `play` replaces a node with a stub.
             Instruction::Vote(..) | Instruction::Play(..) => {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }

@@ -1,4 +1,4 @@
-//! The in-memory disks of virtual nodes: synced records and snapshots.
+//! The in-memory disks of simulated nodes: synced write-ahead log records, and snapshots.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 use crate::types::{EntryId, NodeId, Persistent, Record, SnapshotMeta};
 
 impl Snapshot {
+    /// Serializes `store`, and verifies that parsing the text gives the same state.
     fn new(store: &Store, last: EntryId, checksum: u32) -> Result<Snapshot, String> {
         let mut text = Vec::new();
         let meta = snapshot::write(store, last, checksum, &mut text).map_err(|error| error.to_string())?;
@@ -53,9 +54,10 @@ impl VirtualNode {
         }
     }
 
-    /// Writes a batch to the disk, together with the snapshot that it `installs`, if any. A batch that starts with
-    /// [`Record::Base`] starts a new log file and repeats all records that are still needed, so the old ones are
-    /// dropped.
+    /// Writes a batch of records to the disk. If `installs` is set, also saves that received snapshot.
+    ///
+    /// A batch that starts with [`Record::Base`] starts a new log file. Such a batch repeats all records that are still
+    /// needed, so the older records are dropped.
     pub fn write(&mut self, records: Vec<Record>, installs: Option<SnapshotMeta>) -> Result<(), String> {
         let id = self.config.id;
         if matches!(records.first(), Some(Record::Base { .. })) {
@@ -78,7 +80,8 @@ impl VirtualNode {
         Ok(())
     }
 
-    /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the algorithm.
+    /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the algorithm. After
+    /// the last chunk, it parses and verifies the snapshot.
     pub fn store_chunk(&mut self, StoreChunk { meta, offset, data }: StoreChunk) -> Result<(), String> {
         if offset == 0 {
             self.partial_snapshot = Some(Snapshot { meta, text: String::new() });
@@ -95,6 +98,7 @@ impl VirtualNode {
         let Some(snapshot) = self.partial_snapshot.take() else { return Ok(()) };
         self.chunk_results.push(match snapshot.read() {
             Ok(store) => {
+                // Report the cluster and disk ids in the snapshot, and whether it extends this node's applied state.
                 let identity = store.identity().clone();
                 let goes_on = store.descends_from(&self.store, [].iter());
                 self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
@@ -121,6 +125,7 @@ impl VirtualCluster {
         }
         let index = raft.commit_index();
         let last = raft.log().id(index).unwrap_or_default();
+        // The new log file starts with records for the term, the vote, the disk ids and the entries after `index`.
         let (base_records, checksum) = (raft.opening(index), raft.log().sum(index));
         node.write(base_records, None)?;
         let snapshot = Snapshot::new(&node.store, last, checksum)?;

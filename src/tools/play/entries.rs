@@ -1,8 +1,9 @@
-//! Maps the strings of a story to log entries, using only the nodes' log output.
+//! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
+//! as `see COMMIT "SET 5"` need this mapping.
 //!
-//! A log line can cover a range of entries, but shows only the first and the last. The ids in between follow from the
-//! terms: all entries of a term come from its leader, and follow the last entry that this leader had when it was
-//! elected.
+//! The only input is the nodes' log output. A [`Fact`] is the payload of a log line, and a [`Span`] is a range of
+//! entries in it. A line shows only the first and the last entry of a range. The ids in between can be derived from the
+//! terms: all entries of a term come from its leader, and they follow the last entry that the leader had when elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +33,7 @@ struct RequestedWrite {
     id: Option<EntryId>,
 }
 
-/// The entries that contain a string that a claim searches for.
+/// The result of [`Entries::seek`]: the entries that contain a given string.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
     /// Their texts, for those entries that log lines show in full.
@@ -53,11 +54,14 @@ impl Entries {
             Fact::Append { span, source } => {
                 let last = self.last.insert(event.node, span.last).unwrap_or(EntryId::ZERO);
                 match source {
+                    // The line reports a new leader's no-op entry, the first entry of its term.
                     Source::OpensTerm => _ = self.before.insert(event.term, last),
                     Source::Client => {
+                        // `opening` and `closing` are the texts of the first and the last entry.
                         self.assign_id(event.node, &span.opening, span.first);
                         self.assign_id(event.node, &span.closing, span.last);
                     }
+                    // Neither a leader's internal entries nor a follower's copies are new writes.
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
             }
@@ -66,6 +70,7 @@ impl Entries {
         }
     }
 
+    /// Assigns `id` to the latest write to `node` that has this text and no id yet.
     fn assign_id(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
         let is_match = |write: &&mut RequestedWrite| write.node == node && write.id.is_none() && write.text == *text;
         if let Some(write) = self.requested.iter_mut().rev().find(is_match) {

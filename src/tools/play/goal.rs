@@ -1,6 +1,8 @@
-//! Goals and scoring. A goal, such as `goal 6 see 3: LEADER`, is a claim that the player must make true.
+//! Goals and scoring, which turn a *story* (a script that drives a simulated cluster) into a puzzle.
 //!
-//! Goals must be reached in order. Moves before the first goal are setup, and do not count.
+//! A goal, such as `goal 6 see 3: LEADER`, contains a *claim*: an assertion about the log output. The player must make
+//! it true by adding commands. The number is the best possible count of moves (see [`Score`]). Goals must be reached in
+//! order. Moves before the first goal are setup, and do not count.
 
 use std::fmt;
 use std::ops::Range;
@@ -22,6 +24,7 @@ pub struct Goal {
 /// The player's progress. A move is a timer firing, a message delivery, a crash, a restart, or a client request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Score {
+    /// The number of moves made since the first goal.
     pub moves: u64,
     /// The number of moves it took to reach all goals, or `None` if they have not all been reached.
     pub reached: Option<u64>,
@@ -32,8 +35,8 @@ pub struct Score {
 impl Score {
     /// Computes the score, or returns `None` if there are no goals.
     ///
-    /// `moves` holds the move count at each line of the run, followed by the total. The first `setup_moves` were made
-    /// before the first goal. `holds` checks a claim against a range of lines.
+    /// `moves` holds the move count at each output line of the run, followed by the total. `setup_moves` is the number
+    /// of moves before the first goal. `holds` checks a claim against a range of lines.
     pub fn of(
         goals: &[Goal],
         setup_moves: usize,
@@ -43,7 +46,7 @@ impl Score {
         let fewest = goals.last()?.min_moves;
         let line_count = moves.len() - 1;
         let end = goals.iter().try_fold(0, |reached, Goal { claim, line, .. }| {
-            // A `judge:` claim also needs the lines before the goal.
+            // A `judge:` claim checks a safety property of the whole run, so it also needs the lines before the goal.
             let from = if claim.asks_judge() { 0 } else { reached.max(*line) };
             // Once a claim holds it stays true, so a binary search finds the line that made it true.
             let (mut before, mut end) = (from, line_count);
@@ -87,6 +90,7 @@ mod tests {
     #[test]
     fn moves_count_from_the_goal_until_it_is_reached() {
         let lab = "lab 3 pre-vote=off\n";
+        // The columns are the story, the expected `reached`, and the expected `moves` (0 to skip that check).
         for (text, reached, moves) in [
             ("goal 9 see 1: LEADER STATE\ntimer 1\ndeliver 1->2\ndeliver 2->1\ntimer 1", Some(3), 4),
             // The goal is reached before `deliver` has delivered all messages.

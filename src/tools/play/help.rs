@@ -1,26 +1,33 @@
-//! Help texts for the story commands. `client/docs/play.md` has the same table, and a test compares the two.
+//! Help texts for the commands of a *story*, a script that drives a cluster step by step.
+//!
+//! A story can run against three kinds of nodes: simulated nodes in virtual time, real raft-lab processes, or the
+//! Python node that a student has written. `client/docs/play.md` has the same table, and a test compares the two.
 
 use Support::{Differs, Same, Unsupported};
 
 /// An example of a command, and what it does with each kind of node.
 pub struct CommandHelp {
+    /// An example of the command.
     pub usage: &'static str,
-    /// The description for virtual nodes, or `None` if they do not support the command.
+    /// What the command does with simulated nodes, or `None` if they do not support it.
     pub in_virtual_time: Option<&'static str>,
+    /// How it behaves with real raft-lab processes.
     pub with_processes: Support,
+    /// How it behaves with a student's nodes.
     pub with_student: Support,
 }
 
-/// How a command behaves with real processes or a student's nodes, compared with virtual nodes.
+/// How a command behaves with real processes or a student's nodes, compared with simulated nodes.
 #[derive(Clone, Copy)]
 pub enum Support {
-    /// The same as in virtual time.
+    /// It behaves as with simulated nodes.
     Same,
+    /// It behaves differently, as this text describes.
     Differs(&'static str),
     Unsupported,
 }
 
-/// The text that the manual shows for an unsupported command.
+/// The text of a table cell for a command that is [`Unsupported`]. Unrelated to the story command `never`.
 pub const NEVER: &str = "not possible";
 
 impl CommandHelp {

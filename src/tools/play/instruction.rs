@@ -1,4 +1,4 @@
-//! Parses the lines of a story into instructions.
+//! Parses the lines of a *story*, a script that drives a cluster step by step, into instructions.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -12,20 +12,23 @@ use crate::text::{Tokens, nearest, number, quote};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, NodeId, WriteKind};
 use crate::wire::fault::{MAX_ABSENCE, read_time};
 
-/// One line of a story. Virtual nodes, real processes and a student's nodes each execute it in their own way.
+/// One line of a story. Simulated nodes, real processes and a student's Python nodes each execute it in their own way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction<C = Claim> {
     /// A comment for the reader (`#`).
     Words(String),
-    /// A question for the reader (`?`) and its possible answers. The first answer is the correct one.
+    /// A quiz question for the reader (`?`) and its possible answers. The first answer is the correct one.
     Question(String, Vec<String>),
+    /// Creates a cluster of `size` nodes, optionally with a deliberate `bug`.
     Lab {
         size: u64,
-        /// `None` if the story does not specify it. The virtual cluster then enables pre-vote.
+        /// `None` if the story does not specify it. The simulated cluster then enables pre-vote.
         pre_vote: Option<bool>,
         bug: Option<Bug>,
     },
+    /// Fires this node's next timer.
     Timer(NodeId),
+    /// Lets this much time pass.
     Run(Duration),
     DeliverAll,
     Deliver(Messages),
@@ -33,7 +36,7 @@ pub enum Instruction<C = Claim> {
     Duplicate(Messages),
     /// A client appends a string to the log, or modifies a key.
     Write(NodeId, Command),
-    /// A client reads the list of this key, or the lab's log if the key is `None`.
+    /// A client reads the list of this key. If the key is `None`, it reads the strings that `append` has added.
     Read(NodeId, Option<Arc<str>>),
     Crash(Vec<NodeId>),
     Restart(Vec<NodeId>),
@@ -42,12 +45,14 @@ pub enum Instruction<C = Claim> {
     Heal(Vec<Direction>),
     /// Cuts these links, and heals all others.
     Partition(Vec<Direction>),
+    /// An assertion about the output so far: `see …` or `never …`.
     Claim(C),
-    /// The minimum number of moves, if given, and the claim that the player must make true.
+    /// A puzzle: an assertion that the user must make true by adding commands. The first field is the minimum number of
+    /// moves (deliveries, timeouts, …) that this takes, if the story gives it.
     Goal(Option<u64>, C),
     /// Sends a vote request. The fields are the voter, the term and the candidate.
     Vote(NodeId, u64, NodeId),
-    /// Replaces this node with a stub that the story simulates.
+    /// Replaces this node with a stub that has the given behaviour.
     Play(NodeId, Manner),
 }
 
@@ -63,7 +68,8 @@ pub enum Manner {
 }
 
 impl<C: ReadClaim> Instruction<C> {
-    /// Parses a line. `strings` lists the strings that the story has used so far.
+    /// Parses a line. `members.0` is the cluster size, which is 0 before `lab`. `strings` lists the strings that the
+    /// story has used so far.
     pub fn read(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
         if let Some(words) = line.strip_prefix('#') {
             return Ok(Instruction::Words(words.trim().to_string()));
@@ -103,6 +109,7 @@ impl<C: ReadClaim> Instruction<C> {
                 if values.is_empty() {
                     return Err(format!("expected a key and a string: {command} 1 \"pets\" \"cat\""));
                 }
+                // `plain` selects a legacy quoting format, which new writes do not use.
                 let write = KeyWrite { kind, key, values, plain: false }.into();
                 Instruction::Write(node, Command::Write { session: None, write })
             }

@@ -1,4 +1,5 @@
-//! Checks a run for violations of Raft's properties, with the same [`Audit`] as `client verify`.
+//! Checks a simulated run for violations of Raft's safety properties. This implements assertions such as
+//! `never judge: election-safety`. It uses [`Audit`], the checker behind `client verify`.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use crate::text::nearest;
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 
-/// Looks up a property by its short name.
+/// Looks up a property by its short name, such as `election-safety`.
 pub fn property(name: &str) -> Result<Property, String> {
     let all = || Property::ALL.into_iter();
     all().find(|property| property.short() == name).ok_or_else(|| {
@@ -21,7 +22,8 @@ pub fn property(name: &str) -> Result<Property, String> {
     })
 }
 
-/// Returns the first violation of `property`, if any: the indexes of the lines involved, and an explanation.
+/// Returns the first violation of `property`, if any: the indexes of the log lines involved, and an explanation. `run`
+/// yields the index and the event of each log line.
 pub fn first_violation<'a>(
     property: Property,
     run: impl Iterator<Item = (usize, &'a Event)>,

@@ -1,4 +1,9 @@
-//! Starts, connects, crashes and restarts virtual nodes.
+//! Starts, connects, crashes and restarts simulated nodes.
+//!
+//! A *story*, a script that a user writes, runs the cluster in `automatic` mode: connections open and close by
+//! themselves, and faults are logged. Most tests leave this mode off. A *hello* is the handshake on a connection. It
+//! includes the id of the sender's disk, so that peers notice when a node has lost its data. [`TraceItem::Move`] counts
+//! an action towards the user's score.
 
 use std::time::Duration;
 
@@ -15,7 +20,7 @@ use crate::text::random::Random;
 use crate::types::{Disk, DiskId, EntryId, Hello, NodeId};
 use crate::wire::fault::Fault;
 
-/// The time of day at which an automatic cluster starts.
+/// The time of day at which a story starts: 07:28:12.417.
 pub const START_TIME: Duration = Duration::from_millis(26_892_417);
 /// The virtual time that one step of a node takes.
 const STEP_DURATION: Duration = Duration::from_micros(700);
@@ -90,8 +95,8 @@ impl VirtualCluster {
         self.neighbours(id).into_iter().try_for_each(|link| self.connect(link))
     }
 
-    /// Crashes a node. Only the first `surviving_records` of an unsynced batch reach the disk. A batch that installs a
-    /// snapshot survives completely or not at all.
+    /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk. A write that
+    /// installs a snapshot survives completely or not at all.
     pub fn crash(&mut self, id: NodeId, surviving_records: usize) -> Result<(), String> {
         if self.raft(id).is_none() {
             return Err(format!("{id} is already down"));
@@ -115,7 +120,7 @@ impl VirtualCluster {
         neighbours.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.disconnect(link))
     }
 
-    /// Returns the uncut links between `id` and other running nodes. Empty unless the cluster is automatic.
+    /// Returns the uncut links between `id` and other running nodes. Empty unless the cluster is in `automatic` mode.
     fn neighbours(&self, id: NodeId) -> Vec<Direction> {
         let is_running = |node| self.raft(node).is_some();
         let is_usable = |link: &Direction| is_running(link.0) && is_running(link.1) && !self.cuts.contains(link);
@@ -141,6 +146,7 @@ impl VirtualCluster {
     /// Builds the node's hello from the state on its disk.
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
+        // If the log records this disk, use that record: `since` is set if the disk has replaced a lost one.
         let known = synced.identity.disks.get(&id).filter(|known| known.id == config.disk);
         let disk = known.copied().unwrap_or(Disk { id: config.disk, since: EntryId::ZERO });
         Hello { node: id, size: config.size, cluster: synced.identity.cluster, disk }
@@ -159,7 +165,7 @@ impl VirtualCluster {
         self.input(link.0, vec![lost])
     }
 
-    /// Logs a fault at the node, if the cluster is automatic.
+    /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `automatic` mode.
     pub fn log_fault(&mut self, id: NodeId, fault: &Fault) {
         if let Some(raft) = self.raft(id).filter(|_| self.automatic) {
             let fact = Fact::Fault { text: format!("{fault}: {}", fault.meaning()) };

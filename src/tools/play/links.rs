@@ -1,4 +1,7 @@
-//! The virtual network: sends, delivers, drops and duplicates messages, and cuts and heals links.
+//! The simulated network: sends, delivers, drops and duplicates messages, and cuts and heals links.
+//!
+//! A [`Direction`] is a one-way link, as `(from, to)`. In `automatic` mode, a link behaves like a connection: cutting
+//! it loses its messages. Otherwise they stay in flight, and a test decides what happens to them.
 
 use super::members::Direction;
 use super::network;
@@ -24,6 +27,7 @@ impl VirtualCluster {
         let mut line = String::new();
         peer::encode(message, &mut line);
         self.work += line.len();
+        // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
         let (hello, id) = (self.hello(from), self.next_id());
         self.in_flight.push(Envelope { id, link: (from, to), hello, line });
     }
@@ -37,6 +41,7 @@ impl VirtualCluster {
         if !self.is_open(link) {
             return Ok(());
         }
+        // Each delivery counts as a move in the user's score.
         self.trace.push(TraceItem::Move);
         let message = peer::decode(&line).map_err(|error| format!("{line}: {error}"))?;
         self.input(link.1, vec![Input::Message { from: hello, message }])
@@ -69,10 +74,11 @@ impl VirtualCluster {
             self.work += original.line.len();
             self.in_flight.push(Envelope { id, ..original });
         }
+        // The copies were charged above. This only checks the limits on work and on messages in flight.
         self.charge(0)
     }
 
-    /// Blocks `links`. In an automatic cluster, this also drops the messages in flight on them.
+    /// Blocks `links`. In `automatic` mode, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
         let cut = |envelope: &Envelope| links.contains(&envelope.link);
         self.in_flight.retain(|envelope| !self.automatic || !cut(envelope));
@@ -89,8 +95,8 @@ impl VirtualCluster {
     }
 }
 
-/// Shortens a message for display. Omits the checksum and `round=0` (the value until the first read), replaces the data
-/// of a snapshot chunk with its length, and truncates a long message.
+/// Shortens a message for display. Omits the checksum, replaces the data of a snapshot chunk with its length, and
+/// truncates a long message. Also omits `round=0`: this counter for linearizable reads stays 0 until the first read.
 pub fn abbreviate(line: &str) -> String {
     let mut line = line.to_owned();
     match peer::decode(&line) {

@@ -1,4 +1,4 @@
-//! Parses the arguments of story commands: nodes, links, messages and strings.
+//! Parses the command arguments in a *story*, a script that drives a cluster: nodes, links, messages and strings.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ pub type Direction = (NodeId, NodeId);
 /// Selects messages in flight: all on these links, or only the one at this 1-based position on its link.
 pub type Messages = (Vec<Direction>, Option<usize>);
 
-/// The cluster size, against which node arguments are validated. It is 0 before the `lab` command.
+/// The nodes of the cluster, represented by their number. Node arguments are validated against it. It is 0 until the
+/// story's `lab` command has created the cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Members(pub u64);
 
@@ -54,8 +55,8 @@ impl Members {
         Ok(nodes)
     }
 
-    /// Parses a partition, `1 | 2 3` or (as in `client partition`) `1 2,3`, and returns the links to cut. A node that
-    /// is in no group is isolated.
+    /// Parses a partition, and returns the links to cut. The groups are written `1 | 2 3`, or `1 2,3` as in the command
+    /// `client partition`. A node that is in no group is isolated.
     pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
         let nodes = |part: &str| {
             let words = part.split(|c: char| c.is_whitespace() || c == ',');
@@ -72,12 +73,14 @@ impl Members {
             return Err("expected groups of nodes, like 1 | 2 3".to_string());
         }
         let names: Vec<String> = parts.iter().flatten().map(ToString::to_string).collect();
+        // Reject an empty partition, and a node that is listed twice.
         self.some_nodes(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
         let part = |id| parts.iter().position(|part| part.contains(&id));
         let is_cut = |link: &Direction| part(link.0).is_none() || part(link.0) != part(link.1);
         Ok(self.links().into_iter().filter(is_cut).collect())
     }
 
+    /// Parses exactly one link.
     pub fn link(self, word: &str) -> Result<Direction, String> {
         let [link] = self.some_links(&[word])?[..] else { return Err(format!("expected one link, got {word:?}")) };
         Ok(link)
@@ -123,6 +126,7 @@ impl Members {
         Ok((self.node(node.trim_end_matches(','))?, strings))
     }
 
+    /// Parses a node and exactly one string.
     pub fn string(self, rest: &str) -> Result<(NodeId, Arc<str>), String> {
         match self.strings(rest)? {
             (node, strings) if strings.len() == 1 => Ok((node, strings[0].clone())),
@@ -131,9 +135,11 @@ impl Members {
     }
 }
 
-/// Parses claims for one kind of node: ours, or a student's.
+/// Parses a *claim*: a `see` or `never` assertion about the nodes' output. raft-lab's nodes and students' nodes print
+/// different output, so each kind has its own claim type.
 pub trait ReadClaim: Sized {
-    /// Parses a claim. `strings` lists the strings that the story has used so far, or is `None` to allow any string.
+    /// Parses the text after `see`, or after `never` if that flag is set. `strings` lists the strings that the story
+    /// has used so far, or is `None` to allow any string.
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 

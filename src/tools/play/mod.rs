@@ -1,27 +1,28 @@
 //! Play: a simulated cluster that is driven by a script, called a *story*, one message at a time.
 //!
-//! The nodes run the real algorithm, store and wire format in virtual time. Nothing happens unless a line of the story
-//! causes it, so a story always produces the same run. Each line is a command (see [`COMMANDS`]), a claim (an assertion
-//! about the run), a comment for the reader (`#`), or a question (`?`):
+//! The nodes run the real algorithm, state machine and wire format in virtual time. Nothing happens unless a line of
+//! the story causes it, so a story always produces the same run. Each line is a command (see [`COMMANDS`]), a *claim*
+//! (an assertion about the run), a comment for the reader (`#`), or a quiz question (`?`). A story can also set
+//! *goals*: claims that the user must make true in as few *moves* (deliveries, timeouts, crashes, …) as possible.
 //!
 //! ```
 //! let run = raft_lab::play::story(
-//!     "# Its timer fires first. It asks the others whether they would vote for it.
+//!     "# The election timer of node_1 fires first, so it sends pre-vote requests.
 //!      lab 3
 //!      timer 1
 //!      deliver 1->2
-//!      ? One of them would. Is that enough? | yes: two of three | no
+//!      ? One peer would vote for it. Is that enough? | yes: two of three | no
 //!      deliver
 //!      see 1: LEADER STATE",
 //! );
-//! assert_eq!(run.wrong, None);
-//! assert_eq!(run.broken(), Vec::<String>::new());
+//! assert_eq!(run.wrong, None); // Every line was parsed and executed.
+//! assert_eq!(run.broken(), Vec::<String>::new()); // No claim failed.
 //! ```
 //!
-//! `instruction`, `members` and `claims` parse a story into [`Instruction`]s, which `client scenario` can also run
-//! against real processes. In virtual time, `commands` executes them: `state` holds the nodes and the messages in
-//! flight, `node_loop` steps each node, and `links` delivers messages by the rules in [`network`]. `tests/transcripts`
-//! drives the same cluster through corner cases, with its own commands.
+//! The modules `instruction`, `members` and `claims` parse a story into [`Instruction`]s, and `commands` executes them
+//! in virtual time. (`client scenario` executes the same instructions against real processes.) `state` holds the nodes
+//! and the messages in flight, `node_loop` steps each node, and `links` delivers messages by the rules in [`network`].
+//! `tests/transcripts` drives the same cluster through corner cases, with its own commands.
 
 pub(crate) mod bugs;
 mod claims;
@@ -87,6 +88,7 @@ pub struct Line<C = Claim> {
     pub number: usize,
     /// The text of the line, trimmed.
     pub words: String,
+    /// The instruction parsed from the text.
     pub says: Instruction<C>,
 }
 
@@ -94,8 +96,9 @@ pub struct Line<C = Claim> {
 #[derive(Debug, Default)]
 pub struct PlayedStory {
     pub lines: Vec<RunLine>,
+    /// Every message that was still in flight after some line of the story.
     pub messages: Vec<InFlight>,
-    /// The player's progress, if the story has a goal.
+    /// The user's progress towards the goals, if the story has any.
     pub score: Option<Score>,
     /// The error for the line that could not be parsed or executed, if any. The run stops before that line.
     pub wrong: Option<String>,
@@ -109,6 +112,7 @@ pub struct RunLine {
     /// The number of moves (see [`Score`]) made so far, including those of this line.
     pub moves: usize,
     pub at: Duration,
+    /// The source and content of the line.
     pub said: Said,
     /// The formatted line: `TIME node_1 …` for a node, `TIME web …` for a client, or `TIME story …`.
     pub text: String,
@@ -117,26 +121,28 @@ pub struct RunLine {
 /// The source and content of a [`RunLine`].
 #[derive(Debug)]
 pub enum Said {
-    /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark).
+    /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark), a checksum tag.
     Node(Event),
     /// A client sent a request (`answer` is `None`), or received the reply.
     Client { request: String, answer: Option<ClientAnswer> },
     /// An echo of the story line.
     Story(String),
-    /// A goal for the player, without its minimum number of moves, which is in the [`Score`].
+    /// The text of a goal. It omits the minimum number of moves, which is in the [`Score`].
     Goal(String),
-    /// A checked claim. `finding` refers to lines by their index in [`PlayedStory::lines`]. `why` is the reason for the
-    /// failure, or `None` if the claim holds.
+    /// A checked claim. `words` is its text. `finding` is the result of the check, and refers to lines by their index
+    /// in [`PlayedStory::lines`]. `why` is the reason for the failure, or `None` if the claim holds.
     Claim { words: String, finding: Finding, why: Option<String> },
 }
 
 impl Story {
+    /// Parses a story for raft-lab's own nodes.
     pub fn read(text: &str) -> Story {
         read_story(text)
     }
 }
 
-/// Parses a story. The claim type `C` is generic because a student's node prints different lines than ours.
+/// Parses a story. The claim type `C` is generic because stories also run against a node written by a student, which
+/// prints different log lines.
 pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
     let mut story = Story { lines: Vec::new(), wrong: None };
     if text.len() > MAX_STORY {
@@ -195,7 +201,8 @@ pub fn story(text: &str) -> PlayedStory {
         let started_at = cluster.now.max(START_TIME);
         let said = match &line.says {
             Instruction::Claim(claim) => {
-                // Charge only an eighth: most lines have a different topic than the claim, and are skipped quickly.
+                // A claim skips most lines quickly, because they are about another kind of event. Charge only an eighth
+                // of the full cost to the story's work budget.
                 cluster.work += claim.cost() * run.lines.len() / 8;
                 run.check_claim(claim, &line, &entries)
             }
@@ -264,7 +271,8 @@ impl PlayedStory {
     }
 }
 
-/// Converts a trace item to an output line, or returns `None` for a move. The caller sets `step` and `moves`.
+/// Converts a trace item to an output line, or returns `None` for a move. The caller sets `step` and `moves`. `markers`
+/// holds each node's generator for the checksum tags at the end of its lines.
 fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<RunLine> {
     let line = |at, text, said| Some(RunLine { step: 0, moves: 0, at, said, text });
     match item {

@@ -1,5 +1,7 @@
-//! The network model of a story: selects messages for a command, tracks cut links, and records when each message was
-//! sent and delivered. The virtual cluster and a student's nodes share it, each with its own message type.
+//! The network model for a *story*, a script that controls the delivery of each message.
+//!
+//! It selects messages for a command, tracks cut links, and records when each message was sent and delivered. The
+//! simulated cluster uses it, and so does the test harness for students' nodes, each with its own message type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +13,7 @@ use crate::wire::fault::{Fault, Way};
 pub trait Pending {
     /// Returns an id that is unique within the story.
     fn id(&self) -> u64;
+    /// Returns the one-way link that carries the message, as `(from, to)`.
     fn link(&self) -> Direction;
 }
 
@@ -30,7 +33,7 @@ pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], position: Opt
     Ok(pending.extract_if(.., |message| selected.contains(&message.id())).collect())
 }
 
-/// The set of cut links. Each update returns the faults that the nodes must log for it.
+/// The set of cut links. Each update returns the equivalent fault injection commands, which the nodes must log.
 #[derive(Debug, Default)]
 pub struct Cuts(BTreeSet<Direction>);
 
@@ -49,7 +52,8 @@ impl Cuts {
         peers.into_iter().map(|(node, peers)| (node, Fault::Cut { way: Way::To, peers })).collect()
     }
 
-    /// Heals `links`. The fault `heal` clears all cuts of a node, so its remaining cuts are returned again after it.
+    /// Heals `links`. [`Fault::Heal`] clears all cuts of a node. If some of the node's links stay cut, the result
+    /// therefore continues with a [`Fault::Cut`] for them.
     #[must_use]
     pub fn heal(&mut self, links: &[Direction]) -> Vec<(NodeId, Fault)> {
         let healed: BTreeSet<NodeId> = links.iter().filter(|link| self.0.remove(link)).map(|link| link.0).collect();
@@ -58,16 +62,16 @@ impl Cuts {
     }
 }
 
-/// A record of a message that was in flight between two lines of the story.
+/// The history of a message that was still in flight after some line of the story.
 #[derive(Debug)]
 pub struct InFlight {
     pub from: NodeId,
     pub to: NodeId,
     /// The message in wire format, truncated if it is long.
     pub text: String,
-    /// The story line that sent the message, numbered like [`RunLine::step`](super::RunLine::step).
+    /// The number of the story line that sent the message, as in [`RunLine::step`](super::RunLine::step).
     pub sent: usize,
-    /// The story line that delivered or dropped it, or `None` if it is still in flight at the end.
+    /// The number of the story line that delivered or dropped it, or `None` if it is still in flight at the end.
     pub gone: Option<usize>,
 }
 

@@ -1,8 +1,9 @@
-//! The event loop and timers of a virtual node, modelled on `node/raft_loop`.
+//! The event loop and timers of a simulated node, modelled on `node/raft_loop`. A *story*, a script supplied by the
+//! user, drives the nodes.
 //!
-//! `input` queues inputs, and `step` passes them to the algorithm once the disk is idle. `handle_ready` sends the
-//! messages that need not wait for the disk. After the sync, `finish_sync` executes the remaining effects and starts
-//! the next step.
+//! `input` queues inputs, and `step` passes them to the algorithm once the disk is idle. A step may produce a *batch*:
+//! records that are written and synced together. `handle_ready` sends the messages that need not wait for the batch.
+//! `finish_sync` writes the batch, executes the remaining effects, and starts the next step.
 
 use std::time::Duration;
 
@@ -42,7 +43,8 @@ impl VirtualCluster {
         self.handle_ready(id, ready)
     }
 
-    /// Adds `work` to the story's cost. Fails if an automatic cluster exceeds its work budget or message limit.
+    /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. The limits apply
+    /// only in `automatic` mode, which all stories use.
     pub fn charge(&mut self, work: usize) -> Result<(), String> {
         self.work += work;
         match self.automatic {
@@ -57,7 +59,8 @@ impl VirtualCluster {
         }
     }
 
-    /// Sends the messages that need not wait for the disk, then syncs the batch. A slow disk leaves it pending.
+    /// Sends the messages that need not wait for the disk, then syncs the batch. If the node simulates a slow disk, the
+    /// sync stays pending instead.
     pub fn handle_ready(&mut self, id: NodeId, ready: Ready) -> Result<(), String> {
         let (early_messages, unsynced) = ready.begin();
         early_messages.into_iter().for_each(|(to, message)| self.send(id, to, &message));
@@ -109,6 +112,7 @@ impl VirtualCluster {
                 node.next_heartbeat = Some(now + node.config.heartbeat_interval);
             }
             Effect::Heartbeat(HeartbeatTimer::Stop) => node.next_heartbeat = None,
+            // The algorithm has an input for its own next step.
             Effect::Step(input) => node.inbox.insert(0, input),
         }
         Ok(())
@@ -141,6 +145,7 @@ impl VirtualCluster {
             Input::HeartbeatDue => node.next_heartbeat = Some(now + node.config.heartbeat_interval),
             _ => node.election_deadline = Duration::MAX,
         }
+        // Count the timeout as a move in the user's score, unless it has no effect.
         self.trace.extend((!is_no_op).then_some(TraceItem::Move));
         self.input(id, vec![timer])
     }

@@ -1,4 +1,6 @@
-//! The state of a virtual cluster: its nodes, their disks, and the messages in flight.
+//! The state of a simulated cluster: its nodes, their disks, and the messages in flight.
+//!
+//! The cluster is driven either by a *story*, a script that a user writes, or by the tests in `tests/transcripts`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +22,7 @@ pub struct Envelope {
     /// A unique id. A duplicated message gets a new one.
     pub id: u64,
     pub link: Direction,
-    /// The sender's hello.
+    /// The sender's handshake line, which identifies its node, cluster and disk.
     pub hello: Hello,
     /// The message in wire format.
     pub line: String,
@@ -48,7 +50,7 @@ pub struct ClientAnswer {
 /// An observable event of a run.
 #[derive(Debug)]
 pub enum TraceItem {
-    /// The story made a move (see [`Score`](super::Score)).
+    /// An action that counts towards the user's [`Score`](super::Score), such as a delivery or a timeout.
     Move,
     /// A node logged this event, formatted as this line.
     Logged(Event, String),
@@ -90,12 +92,13 @@ pub struct VirtualNode {
     pub needs_new_snapshot: bool,
     /// Results of the snapshot thread that have not been passed to the algorithm yet.
     pub chunk_results: Vec<Input>,
-    /// If set, `chunk_results` are held back until a transcript command releases them.
+    /// If set, `chunk_results` are held back until a test releases them.
     pub holds_chunk_results: bool,
-    /// A batch that a slow disk has not synced yet, with the effects that depend on it. See `finish_sync`.
+    /// Records that a slow disk has not synced yet, with the effects that depend on them. See `finish_sync`.
     pub pending_sync: Option<Unsynced>,
+    /// If set, each sync stays pending until a test completes it.
     pub slow_disk: bool,
-    /// Inputs queued since the last step. The next step handles them as one batch.
+    /// Inputs queued since the last step. The next step handles them together.
     pub inbox: Vec<Input>,
     pub election_deadline: Duration,
     pub next_heartbeat: Option<Duration>,
@@ -108,21 +111,22 @@ pub struct VirtualCluster {
     pub now: Duration,
     /// The virtual time that one step of a node takes.
     pub step_duration: Duration,
-    /// If set, connections open and close automatically, faults are logged, and limits are enforced. The command `lab`
-    /// sets it. Most transcripts leave it off and use explicit commands instead.
+    /// If set, connections open and close automatically, faults are logged, and limits are enforced. It is set for all
+    /// stories. Most tests leave it off, and control the connections with explicit commands.
     pub automatic: bool,
-    /// The bug that all nodes have.
+    /// The deliberate bug that all nodes have, if any.
     pub bug: Option<Bug>,
-    /// The seed for the disk ids in an automatic cluster. It differs between stories, because `client verify` treats
-    /// lines with the same disk ids as one run.
+    /// In `automatic` mode, the seed for the random ids that identify the nodes' disks. It must differ between stories,
+    /// because `client verify` treats log lines with the same disk ids as one run.
     pub disk_seed: u64,
+    /// The size limits for replicating and applying entries.
     pub window: Window,
     pub nodes: BTreeMap<NodeId, VirtualNode>,
     pub in_flight: Vec<Envelope>,
     pub cuts: Cuts,
     /// The id of the next message.
     pub next_id: u64,
-    /// The cost of the story so far. `node_loop` defines the unit and the limit.
+    /// The computation that the story has used so far. `node_loop` defines the unit and the limit.
     pub work: usize,
     /// The events since the caller last drained this list.
     pub trace: Vec<TraceItem>,

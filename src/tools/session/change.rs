@@ -1,4 +1,5 @@
-//! A write as the user requests it, before it is assigned a session and a sequence number.
+//! A *change* is a write as the user requests it. It does not yet have the client id and sequence number (together a
+//! [`Session`]) that let the cluster detect duplicates.
 
 use std::sync::Arc;
 
@@ -9,9 +10,9 @@ use crate::wire::client::Request;
 /// A write that the cluster must apply exactly once.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Appends a string to the lab's log.
+    /// Appends a string to the default list, which users see as "the log".
     Append(Arc<str>),
-    /// Modifies the list of a key.
+    /// Modifies the list of strings that is stored under a key.
     Write(Arc<KeyWrite>),
 }
 
@@ -19,6 +20,7 @@ impl Change {
     /// Creates a write that replaces the list of `key` with `values`, or appends them to it, depending on `kind`.
     pub fn write<'a>(kind: WriteKind, key: &str, values: impl IntoIterator<Item = &'a str>) -> Change {
         let values = values.into_iter().map(Arc::from).collect();
+        // `plain` selects a legacy quoting format, which new writes do not use.
         Change::Write(Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }))
     }
 

@@ -1,12 +1,15 @@
-//! Exactly-once writes, to the log or to keys.
+//! Exactly-once writes. A [`Change`] is one write, and [`Changes`] is the queue of a client's unanswered writes.
 //!
 //! The client opens a session and numbers its requests (thesis §6.3). On each new connection it resends all unanswered
-//! changes, in order and with the same sequence numbers. The store applies each number once, and answers a duplicate
-//! from its reply cache.
+//! changes, in order and with the same sequence numbers. The *store*, the nodes' state machine, applies each number
+//! once, and answers a duplicate from its reply cache.
 //!
-//! The store rejects a session if it has evicted it, or if the cluster's data was replaced or restored from a backup.
-//! Retrying cannot fix that. The client opens a new session only if no unanswered change can have been applied, and the
-//! cluster still has the last committed one. Kafka's idempotent producer has the same two conditions (KIP-360).
+//! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
+//! from a backup. Retrying cannot fix that. The client opens a new session only if none of its unanswered changes can
+//! have been applied, and the cluster still has its last committed change. Kafka's idempotent producer has the same two
+//! conditions (KIP-360).
+//!
+//! An [`Answer`] is one line of a reply, and [`Heard`] is the result of handling it. A [`Question`] is a single read.
 
 use std::collections::VecDeque;
 
@@ -30,20 +33,20 @@ pub struct Changes {
     pending: VecDeque<Pending>,
     /// The number of unanswered requests on the current connection.
     in_flight: usize,
-    /// An earlier client process may have sent the sequence numbers below this one.
+    /// An earlier client process may have sent the changes whose sequence numbers are below this one.
     maybe_sent_below: u64,
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
-    /// The last committed change, if the next one depends on it.
+    /// The last committed change and its entry id. Not tracked if the changes are independent.
     last: Option<(EntryId, Change)>,
-    /// A read that checks whether the cluster still has `last`. No change is sent until it completes.
+    /// A read that checks whether the cluster still has `last_committed`. No change is sent until it completes.
     loss_check: Option<Question>,
     has_lost_writes: bool,
 }
 
 struct Pending {
     change: Change,
-    /// The number of copies that may reach a log: those sent, minus those that a node has rejected.
+    /// How often the change was sent, minus the copies that a node has rejected. Any of the others may reach a log.
     copies: u32,
 }
 
@@ -138,14 +141,15 @@ fn loss_check_for((id, change): &(EntryId, Change)) -> Question {
     })
 }
 
-/// Returns whether the reply to that check shows the change. For a key, only its last modifying entry is known.
+/// Returns whether `page`, the reply to [`loss_check_for`], shows that the cluster still has the change. For a key, the
+/// reply has only the id of the entry that modified it last, so any later entry also passes the check.
 fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
     let text = match change {
         Change::Append(text) => Some(text),
         Change::Write(write) => write.values.first(),
     };
     match (&page.end, page.items.first()) {
-        // A write without strings may leave no trace.
+        // A write without strings may leave no trace, so assume that it was not lost.
         _ if text.is_none() => true,
         (Answer::EndOfValues { changed, .. }, _) => {
             changed == id || changed.index > id.index && changed.term >= id.term
@@ -160,7 +164,8 @@ impl Exchange for Changes {
 
     fn reconnected(&mut self) {
         self.in_flight = 0;
-        // Once a session has committed a change, a gap in its numbers reveals a loss. A new session needs a check.
+        // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
+        // session has no earlier numbers, so the client must check with a read.
         let is_new = self.next.is_none_or(|next| next.seq == 1);
         self.loss_check = self.last.as_ref().filter(|_| is_new).map(loss_check_for);
     }
@@ -214,21 +219,23 @@ impl Exchange for Changes {
             }
             // This sequence number will always get the same reply, so retrying is pointless.
             Answer::Error { code: ErrorCode::Full, text } => self.complete_first(|change| Outcome::Full(change, text)),
-            // All earlier numbers were committed, so the store has lost them. It will not apply any later change.
+            // The store expects an earlier number, although all earlier changes were committed. It has therefore lost
+            // some of them, and will not apply any later change.
             Answer::Error { code: ErrorCode::SessionGap { .. }, .. } if !self.are_independent => {
                 self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 self.report_loss(change)
             }
             Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
                 if copies == 1 {
-                    // The only copy was rejected, so neither this change nor a later one was applied, and they can move
-                    // to a new session. (The store evicts a session that stays idle while a thousand others are active.
-                    // A lagging node may not know a new session yet.)
+                    // The only copy was rejected, so neither this change nor a later one was applied. They can safely
+                    // move to a new session. (A session can be rejected if it was idle while a thousand others were active,
+                    // or if it is new and the node is lagging.)
                     self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 } else if self.last.is_none() {
                     return Heard::Done(Outcome::SessionExpired(change, text));
                 }
-                // Either way, the next connection first checks for `last`, so that a loss is reported to the user.
+                // Retry without a session. The next connection first checks that the cluster still has
+                // `last_committed`, so that a loss is reported to the user.
                 (self.next, self.maybe_sent_below) = (None, 0);
                 Heard::Retry(EXPIRED.to_string())
             }

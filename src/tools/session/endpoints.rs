@@ -1,7 +1,9 @@
 //! Tracks the state of each node address, and selects the node that can serve a client's requests.
 //!
 //! All addresses are probed concurrently, so a frozen node does not delay the others. A probe opens a connection and
-//! requests the node's status, which the node does not log.
+//! requests the node's status. Nodes do not log status requests, so probes do not clutter their output.
+//!
+//! [`NoAnswer`] is the error for a failed request, and [`Why`] is its kind.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,14 +18,14 @@ use crate::wire::client::NodeStatus;
 /// never replies.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the timeout for the next attempt to reach a node, given the duration of the previous one. The upper bound
-/// limits the number of concurrent probes of a frozen node.
+/// Returns the timeout for the next attempt to reach a node, given the duration of the previous attempt. Probes of a
+/// frozen node overlap, so the upper bound on the timeout also limits how many run at once.
 #[doc(hidden)]
 pub fn next_attempt_timeout(latency: Duration) -> Duration {
     (2 * latency).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
 }
 
-/// Specifies which nodes may serve a request.
+/// The target of a request: which nodes may serve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
     Leader,
@@ -39,7 +41,7 @@ pub enum Whom {
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub address: String,
-    /// Whether to also send a `disk` request.
+    /// Whether to also send a `disk` request, which asks how long the node's current disk sync has been running.
     pub asks_disk: bool,
     limit: Duration,
     started_at: Duration,
@@ -59,7 +61,8 @@ impl Probe {
 pub struct Probed<C> {
     pub connection: C,
     pub status: NodeStatus,
-    /// The reply to `disk`, or `None` if it was not requested or the node's version does not support it.
+    /// How long the node's current disk sync has been running. `None` if the probe did not ask, or the node's version
+    /// does not support the `disk` request.
     pub syncing: Option<Duration>,
 }
 
@@ -70,13 +73,14 @@ pub struct Endpoint<C> {
     pub node: Option<NodeId>,
     /// The reason why this endpoint has not served the current request.
     pub problem: Option<NoAnswer>,
-    /// The longest sync that the node has reported during the current request.
+    /// The longest disk sync that the node has reported during the current request.
     pub longest_sync: Duration,
-    /// Whether the client has switched from this endpoint to another that can serve the same request.
+    /// Whether the client has left this endpoint because it was slow, and another one could serve the request.
     pub(super) was_slow: bool,
-    /// The time and reason of the node's last "not ready" reply to the current request.
+    /// The time and reason of the node's last "not ready" reply to the current request, a local read.
     pub(super) not_ready: Option<(Duration, String)>,
-    /// A term in which the node may still claim to be the leader, although the client knows of a later leader.
+    /// The term in which this node was the leader, if the client has since learned of a later leader. The node may
+    /// still claim to be the leader of that term.
     pub(super) deposed_in: Option<Term>,
     latest: ProbeResult<C>,
     /// The id of the newest probe, while it is in flight.
@@ -125,8 +129,7 @@ impl<C> Endpoint<C> {
         self.probed().map(|probed| &probed.status)
     }
 
-    /// Returns the reason from the node's last "not ready" reply to the current request, unless a probe has failed
-    /// since.
+    /// Returns the reason from the node's last "not ready" reply to the current request. A failed probe clears it.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
         self.not_ready.as_ref().map(|(_, why)| why.as_str())
@@ -141,8 +144,8 @@ impl<C> Endpoint<C> {
         matches!(self.latest, ProbeResult::Failed)
     }
 
-    /// Returns when the next probe is due. A slow probe keeps running alongside the next one, because its connection
-    /// may be either lost or just slow.
+    /// Returns when the next probe is due. A probe that is still in flight after [`PROBE_TIMEOUT`] may have lost its
+    /// connection, so another one starts. It may also just be slow, so it keeps running.
     pub(super) fn next_probe_at(&self, interval: Duration) -> Duration {
         self.probed_at.map_or(Duration::ZERO, |at| at + if self.probe.is_some() { PROBE_TIMEOUT } else { interval })
     }
@@ -169,6 +172,7 @@ impl<C> Endpoints<C> {
         Endpoints { all, listed, redirected: BTreeSet::new(), size, last_probe_id: 0, prefers_freshest: false }
     }
 
+    /// Creates the next probe for the endpoint at `index`, and records it as in flight.
     pub(super) fn probe(&mut self, index: usize, now: Duration, asks_disk: bool) -> Probe {
         self.last_probe_id += 1;
         let endpoint = &mut self.all[index];
@@ -235,9 +239,10 @@ impl<C> Endpoints<C> {
         !self.all.iter().any(Endpoint::is_unknown)
     }
 
-    /// Returns whether another round of probes would be useless. If some probes were slow, the cause may be the
-    /// client's own link or name server, so the search continues until `is_late` is set and some node has replied
-    /// quickly.
+    /// Returns whether another round of probes would be useless. That is the case if all probes completed quickly.
+    ///
+    /// A slow probe may be caused by the client's own link or name server. The search then continues until a node has
+    /// replied quickly and `is_late` shows that the caller has waited long enough.
     pub(super) fn is_search_exhausted(&self, is_late: bool) -> bool {
         let is_quick = |endpoint: &Endpoint<C>| endpoint.latency < PROBE_TIMEOUT;
         let has_quick_answer = self.statuses().any(|(index, _)| is_quick(&self.all[index]));
@@ -247,7 +252,7 @@ impl<C> Endpoints<C> {
     /// Selects the endpoint that can serve the requests, and takes its connection. If `must_choose` is set, does not
     /// wait for probes that might find a better one.
     pub(super) fn select(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
-        // Nodes that are not ready rank last, and are tried round-robin.
+        // Nodes that replied "not ready" rank last. The oldest such reply comes first, so they are tried in turn.
         let rank = |i: &usize| (self.all[*i].not_ready.as_ref().map(|(when, _)| *when), self.all[*i].was_slow);
         let first = |pred: &dyn Fn(&Endpoint<C>) -> bool| {
             (0..self.all.len()).filter(|index| pred(&self.all[*index])).min_by_key(rank)
@@ -265,7 +270,7 @@ impl<C> Endpoints<C> {
                 !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
             }),
             Whom::One(node) => with_status(&|status| status.node == node),
-            // If another node is the leader, the reply is a redirect, which is not followed.
+            // If another node is the leader, this node replies with a redirect, and the request fails.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
         }?;
         let ProbeResult::Answered(probed) = std::mem::replace(&mut self.all[index].latest, ProbeResult::Unknown) else {
@@ -279,10 +284,11 @@ impl<C> Endpoints<C> {
         self.all.iter().enumerate().filter_map(|(index, endpoint)| Some((index, endpoint.status()?)))
     }
 
-    /// Returns the endpoint of the newest term's leader, or of a follower that can supply its address.
+    /// Returns the endpoint of the newest term's leader, or of a follower that can supply the leader's address.
     fn leader(&self, must_choose: bool) -> Option<usize> {
         let can_choose = must_choose || self.all_probed();
-        // A deposed leader may not know it yet, so wait for a majority: one of them knows the newest term.
+        // A deposed leader may still report that it is the leader. Wait for replies from a majority, because at least
+        // one of them has the newest term.
         if !can_choose && self.statuses().count() <= self.listed / 2 {
             return None;
         }
@@ -296,14 +302,15 @@ impl<C> Endpoints<C> {
         leader.or(followers.min_by_key(|(i, _)| self.all[*i].was_slow)).map(|(i, _)| i)
     }
 
-    /// Returns whether the address of this follower's leader may be missing or wrong. The client requests a redirect
-    /// only in that case, because the follower logs each one, and its address is often unusable outside the nodes'
-    /// network.
+    /// Returns whether the client's address for this follower's leader may be missing or wrong. Only then does the
+    /// client send the request to the follower, to get a redirect. It avoids redirects otherwise: the follower logs
+    /// each one, and the address in it is often unusable outside the nodes' network.
     fn needs_redirect(&self, follower: &NodeStatus) -> bool {
         let Some(leader) = follower.leader else { return false };
         let is_known =
             self.redirected.contains(&leader) || self.all.iter().any(|endpoint| endpoint.node == Some(leader));
         let list_is_short = (self.listed as u64) < self.size;
+        // The client did not find the leader at any address, but the follower is connected to it.
         let runs_elsewhere = self.all_probed() && follower.peers.contains(&(leader, true));
         !is_known && (list_is_short || runs_elsewhere)
     }

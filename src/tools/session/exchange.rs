@@ -1,4 +1,5 @@
-//! The interface between a client operation and the [`Route`](super::route::Route) that sends its requests.
+//! The interface between a client operation (an [`Exchange`]) and the [`Route`](super::route::Route), which selects a
+//! node and sends the requests to it. An [`Answer`] is one line of a node's reply.
 
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -15,12 +16,13 @@ pub trait Exchange {
     /// Handles one line of a reply.
     fn heard(&mut self, answer: Answer) -> Heard<Self::Outcome>;
 
-    /// Returns whether a change that was already sent may still be committed, even if the client exits now.
+    /// Returns whether a write that was already sent may still be committed, even if the client exits now.
     fn may_be_committed(&self) -> bool;
 }
 
-/// The result of handling one line of a reply.
+/// The result of [`Exchange::heard`]: the state of the operation after one line of a reply.
 pub enum Heard<T> {
+    /// The reply is complete, with this outcome.
     Done(T),
     /// More lines follow.
     More,

@@ -1,8 +1,11 @@
-//! Reads the lab's log page by page, and detects if the cluster's data is replaced or restored from a backup meanwhile.
+//! Reads the strings of the log page by page, and detects if the cluster's data is replaced or restored meanwhile.
 //!
 //! Replacing the data requires a restart of the nodes, which closes the connection. On each new connection the reader
-//! therefore rereads the last entry that it returned, and compares its id and text. It cannot detect a log that also
-//! contains this entry and differs only before it.
+//! therefore rereads the last entry that it returned, and compares its id and text. If the new log has the same entry
+//! and differs only before it, the replacement goes unnoticed.
+//!
+//! A [`Question`] is the request for one page. An [`Answer`] is one line of a reply, and [`Heard`] is the result of
+//! handling it.
 
 use std::sync::Arc;
 
@@ -14,11 +17,13 @@ use crate::wire::client::{Answer, Request};
 pub struct LogReader {
     /// The first index to read.
     from: Index,
+    /// Whether to read the node's local copy, which may be stale, instead of making a linearizable read.
     local: bool,
     /// The last string returned, with its entry id.
     last: Option<(EntryId, Arc<str>)>,
     /// The index at which the next page starts, or `None` until the connected node has confirmed `last`.
     next: Option<Index>,
+    /// The page request in flight.
     question: Option<Question>,
 }
 
@@ -40,7 +45,8 @@ impl LogReader {
     fn accept_page(&mut self, mut page: Page) -> Read {
         let Answer::End { next, commit } = page.end else { return Read::Page(page) };
         if let Some((id, text)) = self.last.clone().filter(|_| self.next.is_none()) {
-            // An entry may have several strings.
+            // The page starts with the reread entry, which may have several strings. Remove them, and compare the last
+            // one with the last string returned.
             let is_repeat = |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
             let repeated = page.items.partition_point(is_repeat);
             if page.items.drain(..repeated).next_back() != Some(Answer::Entry { id, text }) {

@@ -1,10 +1,19 @@
-//! The client's request logic: node selection, retries and exactly-once writes. This module does no I/O: `client/reach`
-//! drives it with sockets and a clock, and `tests/simulation` with virtual ones.
+//! The client's request logic: node selection, retries and exactly-once writes. This module does no I/O: `client/net`
+//! drives it with sockets and a clock, and `tests/simulation` with simulated ones.
 //!
-//! - [`route`] decides which node to contact, how long to wait, and when to resend. [`endpoints`] tracks the state of
-//!   each address, and [`no_answer`] describes why a node did not respond.
-//! - An [`exchange`] produces the requests and interprets the replies. [`changes`] implements exactly-once writes,
-//!   [`question`] a single idempotent request, and `log_reader` a paged read of the log.
+//! Finding a node:
+//!
+//! - [`route`] decides which node to contact, how long to wait, and when to resend.
+//! - [`endpoints`] tracks the state of each node address.
+//! - [`no_answer`] has the error type for a request that a node did not serve.
+//!
+//! Client operations, which produce requests and interpret the replies:
+//!
+//! - [`exchange`] has the trait that all operations implement.
+//! - [`change`] has the type for a single write, called a *change*.
+//! - [`changes`] is the operation for writes: it sends a queue of changes, so that each is applied exactly once.
+//! - [`question`] is the operation for a single idempotent request, such as a read, called a *question*.
+//! - `log_reader` is the operation that reads the log page by page.
 
 pub mod change;
 pub mod changes;

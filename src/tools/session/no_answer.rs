@@ -1,15 +1,16 @@
-//! The error type for a request that a node did not serve.
+//! The error type for a request that a node did not serve: [`NoAnswer`], and its error kind [`Why`].
 
 use std::fmt;
 use std::ops::Deref;
 
 use crate::wire::client::{Answer, ErrorCode};
 
-/// The error for a request that a node did not answer or did not execute. `why` is the kind of error, and `words` is
-/// the message for the user. Dereferences to the message.
+/// The error for a request that a node did not answer or did not execute. Dereferences to the message.
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
+    /// The kind of error.
     pub why: Why,
+    /// The message for the user.
     pub words: String,
 }
 
@@ -24,13 +25,13 @@ pub enum Why {
     Silent,
     /// The node closed the connection.
     Closed,
-    /// The node's process has exited. Only `client cluster` can detect this.
+    /// The node's process has exited. Only the command `client cluster`, which starts the processes, can detect this.
     Ended,
     /// The node is running, but has reached its connection limit.
     Crowded,
     /// The node is the leader, but did not reply in time. It may be unable to reach a majority.
     Unconfirmed,
-    /// The node refused to inject a fault.
+    /// The node rejected a fault injection command, such as a simulated crash.
     Declined,
     /// Any other error. See the message.
     Other,
@@ -53,7 +54,8 @@ impl Why {
         matches!(self, Why::NoSuchName | Why::Refused)
     }
 
-    /// Returns a hint for the user, or `None` if the usual advice, to start the node, applies.
+    /// Returns a hint for the user. Returns `None` if the caller should give its default advice, which is to start the
+    /// node.
     pub fn help(self) -> Option<&'static str> {
         let help =
             "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
@@ -79,7 +81,7 @@ impl From<&str> for NoAnswer {
     }
 }
 
-/// Converts an unsuccessful reply.
+/// Converts a node's error reply.
 impl From<&Answer> for NoAnswer {
     fn from(answer: &Answer) -> NoAnswer {
         let why = match answer {
@@ -91,7 +93,7 @@ impl From<&Answer> for NoAnswer {
 }
 
 impl NoAnswer {
-    /// Creates the error for a node that refused to inject a fault.
+    /// Creates the error for a node that rejected a fault injection command.
     pub fn declined(reason: &str) -> NoAnswer {
         NoAnswer { why: Why::Declined, words: format!("refused: {reason}") }
     }

@@ -1,11 +1,13 @@
-//! A single idempotent request, whose reply has one or more lines.
+//! A *question* is a single idempotent request, such as a read, which can safely be resent.
+//!
+//! Its reply has one or more lines. An [`Answer`] is one such line, and [`Heard`] is the result of handling it.
 
 use std::sync::Arc;
 
 use super::exchange::{Exchange, Heard, is_rejection};
 use crate::wire::client::{Answer, Request};
 
-/// An [`Exchange`] that sends one request, and collects the lines of its reply.
+/// A client operation that sends one request, and collects the lines of its reply.
 pub struct Question {
     request: Request,
     /// Recognizes the last line of the expected reply.
@@ -41,7 +43,8 @@ impl Question {
         Question::new(request, is_end_of_page)
     }
 
-    /// Like [`Question::page`], but a "not ready" reply also ends the page. For clients that do not wait.
+    /// Like [`Question::page`], but a "not ready" error also counts as a complete reply. Use it to report that error
+    /// instead of retrying until the node is ready.
     #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> Question {
         Question::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
@@ -82,6 +85,7 @@ impl Exchange for Question {
     }
 
     fn may_be_committed(&self) -> bool {
+        // Only `readmit`, which accepts a node again after it has lost its disk, appends an entry to the log.
         matches!(self.request, Request::Readmit { .. }) && self.unanswered > 0
     }
 }

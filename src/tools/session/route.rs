@@ -12,9 +12,13 @@
 //!
 //! Two rules prevent false timeouts on a healthy cluster:
 //!
-//! - Each attempt may take twice as long as the previous one took, like TCP's retransmission timer (RFC 6298 §5.5). A
-//!   slow link or name server therefore cannot make all attempts fail in the same way.
+//! - Each attempt may take twice as long as the previous one took, like TCP's retransmission timer (RFC 6298 §5.5).
+//!   With a fixed limit, a slow link or name server would make every attempt time out.
 //! - The timeout counts only time spent waiting, not time in which the client is suspended or receiving a reply.
+//!
+//! An [`Exchange`] is the operation that produces the requests. It handles each reply line ([`Answer`]), and returns
+//! its state as a [`Heard`]. A *probe* is a status request on a separate connection. [`NoAnswer`] is the error for a
+//! failed request, and [`Why`] is its kind.
 
 use std::time::Duration;
 
@@ -32,7 +36,8 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(150);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the client waits for slow probes once it has found a usable node.
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
-/// The selection timeout when looking for the freshest local copy, which may be on the node that replies last.
+/// Replaces [`SELECTION_TIMEOUT`] when the client looks for the node that has applied the most entries. It is longer
+/// because that node may reply last.
 const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The connection is considered broken once this many probes show progress at the node but no reply has arrived. With a
 /// fast disk this takes 3 s.
@@ -40,8 +45,8 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 /// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
 /// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
-/// After slow requests both limits grow, up to this value or half the timeout, whichever is larger. The value covers
-/// the 10 s that a node waits for the end of a request line.
+/// After slow requests, both limits above grow. They are capped at this value, or at the number of probes in half the
+/// timeout if that is larger. This value (11 s) exceeds the 10 s that a node waits for the end of a request line.
 const PROBES_FOR_SLOW_SEND: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
@@ -64,6 +69,7 @@ pub enum Step<'a, C> {
 
 /// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
+    /// The nodes that may serve the requests.
     pub whom: Whom,
     /// If false, the client gives up as soon as it has probed all addresses without finding the node.
     pub retries: bool,
@@ -76,7 +82,8 @@ pub struct Route<C> {
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// The highest `probes` of any link since the client was last idle. Estimates how long sending takes.
+    /// The highest `progress_probes` of any link since the client was last idle. It estimates how long it takes to send
+    /// the requests.
     max_probes: u32,
 }
 
@@ -99,7 +106,8 @@ struct Link<C> {
 impl<C> Link<C> {
     /// Records a probe of the connected node, and returns true if the node should have replied to the request by now.
     fn is_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
-        // A delay is expected while a single sync is still running, or while earlier entries are uncommitted.
+        // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
+        // that an earlier probe saw. Such a probe does not count as progress.
         let same_sync = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
         let same_entries = status.leads() && status.applied < self.last_index;
         if !same_sync && !same_entries {
@@ -123,7 +131,7 @@ impl<C> Route<C> {
     pub fn tick(&mut self, now: Duration) {
         let gap = now.saturating_sub(std::mem::replace(&mut self.last_tick, now));
         if gap >= SUSPEND_THRESHOLD {
-            // Leave enough time for another attempt.
+            // Postpone the deadline by the gap, or by more if needed to leave time for another attempt.
             self.started_at =
                 (self.started_at + gap).max((now + SUSPEND_THRESHOLD).saturating_sub(self.timeout)).min(now);
             self.quiet_since = now;
@@ -199,10 +207,10 @@ impl<C> Route<C> {
 
     /// Handles the result of a probe, and disconnects if it shows that the connected node will not reply.
     pub fn probed(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
-        // Stay connected to a node that has just sent data.
+        // Record the result, but do not act on it if the connected node has just sent data.
         let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
         let Some(index) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
-        // Keep the probe results: one of them may hold the connection to the next node.
+        // Unlike `disconnect`, keep the probe results: one of them may hold the connection to the next node.
         if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(reason);
             (self.quiet_since, self.max_probes) = (now, self.max_probes.max(link.probes));
@@ -214,7 +222,8 @@ impl<C> Route<C> {
         let waits_for_leader = self.waits_for_leader();
         let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[index]);
         let Some(probed) = endpoint.probed() else {
-            // A frozen leader may resume, and no other node can help until there is an election.
+            // The probe failed. Disconnect if it was for the connected node, unless the request needs that node as the
+            // leader: a frozen leader may resume, and no other node can help until there is an election.
             return endpoint.problem.clone().filter(|_| index == link.endpoint && !waits_for_leader);
         };
         let NodeStatus { leader, term, .. } = probed.status;
@@ -292,8 +301,8 @@ impl<C> Route<C> {
                 Err(format!("is not the leader ({leader} is); no other node was tried"))
             }
             Answer::Redirect { leader, address } => {
-                // The client contacts a follower only to learn this address. If the redirect comes from a former
-                // leader, it searches the user's list first.
+                // The client contacts a follower only to learn this address, so add it. If the node was the leader when
+                // the client connected, ignore the address, and search the user's list first.
                 if self.status().is_some_and(|status| !status.leads()) {
                     self.endpoints.add(*leader, address);
                 }

@@ -1,4 +1,7 @@
-//! Unit tests for each rule of [`Route`]. `tests/simulation/slow.rs` tests the rules against whole clusters.
+//! Unit tests for each rule of [`Route`], which selects the node for a client's request and decides when to resend.
+//! `tests/simulation/slow.rs` tests the rules against whole clusters.
+//!
+//! [`Whom`] is the target of the request, and [`Why`] is the kind of a connection error.
 
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ const TICK: Duration = Duration::from_millis(10);
 /// The state of the mock node at one of the addresses `a:1`, `a:2`, …
 #[derive(Clone)]
 enum Node {
+    /// The node replies to probes. `syncing` is how long its current disk sync has been running.
     Up { status: Box<NodeStatus>, syncing: Duration },
     Frozen,
     Down,
@@ -31,6 +35,7 @@ fn node(node: u64, leader: u64, term: Term) -> Node {
     Node::Up { status, syncing: Duration::ZERO }
 }
 
+/// Returns the same node with a slow disk.
 fn slow(node: Node) -> Node {
     let Node::Up { status, .. } = node else { return node };
     Node::Up { status, syncing: Duration::from_secs(2) }
@@ -39,6 +44,7 @@ fn slow(node: Node) -> Node {
 /// A client with one request, and mock nodes that reply only to probes. A connection is represented by its address.
 struct Client {
     route: Route<String>,
+    /// The client's operation: a single request.
     question: Question,
     nodes: Vec<Node>,
     now: Duration,
