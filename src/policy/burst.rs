@@ -16,22 +16,22 @@ pub(crate) struct Burst {
     max_gap: Duration,
     /// The number of events in the current run.
     count: u32,
-    last_event: Duration,
+    last_event_at: Duration,
 }
 
 impl Burst {
     pub(crate) fn new(threshold: u32, max_gap: Duration) -> Burst {
-        Burst { threshold, max_gap, count: 0, last_event: Duration::ZERO }
+        Burst { threshold, max_gap, count: 0, last_event_at: Duration::ZERO }
     }
 
     pub(crate) fn record(&mut self, now: Duration) {
-        self.count = if now < self.last_event + self.max_gap { self.count.saturating_add(1) } else { 1 };
-        self.last_event = now;
+        self.count = if now < self.last_event_at + self.max_gap { self.count.saturating_add(1) } else { 1 };
+        self.last_event_at = now;
     }
 
     /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
     pub(crate) fn end(&self, now: Duration) -> Option<Duration> {
-        Some(self.last_event + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
+        Some(self.last_event_at + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
     }
 }
 

@@ -18,7 +18,7 @@ const MAX_INFLIGHT_MESSAGES: usize = 64;
 const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
 
 /// The maximum number of committed entries to apply per step. Applying this many takes a few milliseconds.
-const MAX_APPLIED: Index = 10_000;
+const MAX_APPLIED_PER_STEP: Index = 10_000;
 
 /// Size limits for replicating and applying entries. Tests lower them, so that even a few entries need many messages
 /// and many steps of the algorithm.
@@ -40,7 +40,7 @@ impl Default for Window {
             entries: MAX_APPEND_ENTRIES,
             messages: MAX_INFLIGHT_MESSAGES,
             chunk_bytes: CHUNK_BYTES,
-            applied: MAX_APPLIED,
+            applied: MAX_APPLIED_PER_STEP,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::wire::client::{Answer, Request};
 #[derive(Default)]
 pub struct LocalReads {
     /// A copy that is ahead of the store, created on demand. It shares all strings with the store.
-    ahead: Option<Store>,
+    store_copy: Option<Store>,
 }
 
 impl LocalReads {
@@ -31,14 +31,14 @@ impl LocalReads {
             return questions::page(request, store, since_contact);
         }
         drop(self.take_outdated(store));
-        let ahead = self.ahead.get_or_insert_with(|| store.clone());
-        raft.committed_after(ahead.last_applied()).for_each(|entry| _ = ahead.apply(entry));
-        questions::page(request, ahead, since_contact)
+        let store_copy = self.store_copy.get_or_insert_with(|| store.clone());
+        raft.committed_after(store_copy.last_applied()).for_each(|entry| _ = store_copy.apply(entry));
+        questions::page(request, store_copy, since_contact)
     }
 
     /// Removes and returns the copy once the store has caught up. It may be large, so the caller decides where to free
     /// it.
     pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
-        self.ahead.take_if(|ahead| ahead.last_applied() <= store.last_applied())
+        self.store_copy.take_if(|store_copy| store_copy.last_applied() <= store.last_applied())
     }
 }

@@ -42,7 +42,7 @@ pub struct Requests<C> {
 struct Pending<C> {
     client: C,
     request: Request,
-    since: Duration,
+    submitted_at: Duration,
 }
 
 /// The routing decision for a submitted request, returned by [`Requests::submit`].
@@ -75,12 +75,12 @@ impl<C> Pending<C> {
     fn respond(self, answer: Answer, outcome: Option<String>) -> Response<C> {
         let line = outcome.map(|outcome| {
             let text = format!("{} {outcome}", describe(&self.request));
-            let about = match &answer {
+            let dedup_key = match &answer {
                 // Each retry gets a new entry ID, so exclude it from the key.
                 Answer::Unknown { id, .. } => text.replace(&id.to_string(), ""),
                 _ => text.clone(),
             };
-            ClientLine { about, text }
+            ClientLine { about: dedup_key, text }
         });
         Response { client: self.client, request: self.request, answer, line }
     }
@@ -106,13 +106,14 @@ impl<C> Requests<C> {
             _ => return Asked::Node(request, client),
         };
         self.last_token = token;
-        self.pending.insert(token, Pending { client, request, since: now });
+        self.pending.insert(token, Pending { client, request, submitted_at: now });
         Asked::Algorithm(input)
     }
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
-        let pending = self.pending.first_entry().filter(|first| first.get().since + ANSWER_TIMEOUT <= now)?.remove();
+        let pending =
+            self.pending.first_entry().filter(|first| first.get().submitted_at + ANSWER_TIMEOUT <= now)?.remove();
         let text = match pending.request.is_read() {
             true => "no majority confirmed that this node is still the leader; the read failed",
             false => "not yet replicated to a majority; the write may still be committed",
@@ -148,7 +149,7 @@ impl<C> Requests<C> {
     /// Returns the response for a request that the algorithm refused.
     pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
         let pending = self.pending.remove(&token)?;
-        let refused = |code, reason: String| (format!("refused: {reason}"), Answer::error(code, &reason));
+        let reject = |code, reason: String| (format!("refused: {reason}"), Answer::error(code, &reason));
         let (outcome, answer) = match refusal {
             Refusal::Redirect { leader } => {
                 let address = self.cluster.address(leader).unwrap_or_default().to_string();
@@ -170,9 +171,9 @@ impl<C> Requests<C> {
                      first"
                 );
                 let is_member = node.0 <= self.cluster.size();
-                refused(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.no_member(node) })
+                reject(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.no_member(node) })
             }
-            Refusal::CannotReadmit { why } => refused(ErrorCode::CannotReadmit, why),
+            Refusal::CannotReadmit { why } => reject(ErrorCode::CannotReadmit, why),
             Refusal::Unknown { id } => {
                 let reason = "leadership was lost before the commit; the write may still be committed";
                 let outcome = format!("answered unknown: leadership was lost before {id} was committed");

@@ -75,9 +75,9 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     let (own_id, nodes) = (raft.hello().node, raft.untrusted());
     let lacks_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
-    let others =
+    let reasons =
         nodes.into_iter().filter(|(id, _)| !lacks_entry || *id != own_id).map(|(id, reason)| (id, reason.name()));
-    others.chain(lacks_entry.then_some((own_id, MISSING_ENTRY))).map(|(id, label)| (id, label.to_owned())).collect()
+    reasons.chain(lacks_entry.then_some((own_id, MISSING_ENTRY))).map(|(id, label)| (id, label.to_owned())).collect()
 }
 
 /// Returns the response to `session`: the ID of a new session, under which a client numbers its writes so that retries

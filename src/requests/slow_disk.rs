@@ -51,7 +51,7 @@ impl CurrentSync {
 #[derive(Default)]
 pub struct SlowSyncWarning {
     /// The duration of the longest slow sync not yet logged.
-    unreported: Option<Duration>,
+    unreported_duration: Option<Duration>,
     /// Warnings are suppressed until this time.
     quiet_until: Duration,
 }
@@ -59,13 +59,13 @@ pub struct SlowSyncWarning {
 impl SlowSyncWarning {
     pub fn sync_ended(&mut self, now: Duration, duration: Duration) {
         if duration > SLOW_SYNC && now >= self.quiet_until {
-            self.unreported = self.unreported.max(Some(duration));
+            self.unreported_duration = self.unreported_duration.max(Some(duration));
         }
     }
 
     /// Returns the warning to log now, if any.
     pub fn take(&mut self, now: Duration) -> Option<String> {
-        let duration = self.unreported.take()?.as_secs_f64();
+        let duration = self.unreported_duration.take()?.as_secs_f64();
         self.quiet_until = now + WARNING_INTERVAL;
         Some(format!("slow disk: write and sync took {duration:.3} s, expected less than {} s", SLOW_SYNC.as_secs()))
     }

@@ -82,8 +82,9 @@ impl Trust {
 
     /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
-        let known = self.identity.disks.get(&self.local.node).filter(|known| known.id == self.local.disk.id);
-        Hello { cluster: self.identity.cluster, disk: *known.unwrap_or(&self.local.disk), ..self.local }
+        let registered =
+            self.identity.disks.get(&self.local.node).filter(|registered| registered.id == self.local.disk.id);
+        Hello { cluster: self.identity.cluster, disk: *registered.unwrap_or(&self.local.disk), ..self.local }
     }
 
     pub fn identity(&self) -> &Identity {
@@ -139,20 +140,21 @@ impl Trust {
     ///
     /// Only a node that has no cluster id yet must stop. If it did not, two nodes that have lost their disks could form
     /// a new cluster next to the old one.
-    pub fn on_refusal(&mut self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
-        let Hello { node, disk: Disk { id: local, .. }, .. } = self.local;
-        if disk == local || self.self_distrust_reason(log).is_some() {
+    pub fn on_refusal(&mut self, peer: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
+        let Hello { node, disk: Disk { id: local_disk, .. }, .. } = self.local;
+        if disk == local_disk || self.self_distrust_reason(log).is_some() {
             return None;
         }
-        self.refused_by.insert(by);
+        self.refused_by.insert(peer);
         if !self.rules.believes_refusal(self.identity.cluster.is_some()) {
-            let text = format!("{by} does not trust this node's disk, and expects disk {disk}; this may be temporary");
+            let text =
+                format!("{peer} does not trust this node's disk, and expects disk {disk}; this may be temporary");
             return Some((text, false));
         }
         let text = format!(
-            "{by} expects this node to have disk {disk}, but it has disk {local}, so it neither votes nor starts \
-             elections; help: restore its old data directory or, if a majority still has its disks, run `client \
-             readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
+            "{peer} expects this node to have disk {disk}, but it has disk {local_disk}, so it neither votes nor \
+             starts elections; help: restore its old data directory or, if a majority still has its disks, run \
+             `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
         );
         Some((text, true))
     }
@@ -167,8 +169,8 @@ impl Trust {
         if let Some(peer) = self.refused_by.first().filter(|_| honors_refusals) {
             return Err(Reason::NewDisk { peer: *peer });
         }
-        let since = self.identity.since(self.local.node).term;
-        if term <= since { Err(Reason::CameBack { term: since }) } else { Ok(()) }
+        let readmit_term = self.identity.since(self.local.node).term;
+        if term <= readmit_term { Err(Reason::CameBack { term: readmit_term }) } else { Ok(()) }
     }
 
     /// Returns whether this node's disk is untrusted according to its own log, or was refused by the leader. If there
@@ -201,9 +203,10 @@ impl Trust {
         // leader's log contains all committed entries.
         let cluster = self.cluster(log);
         let in_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
-        let known =
+        let known_disks =
             self.last_hello.values().chain([&self.local]).filter(in_cluster).map(|hello| (hello.node, hello.disk.id));
-        let mut disks: BTreeMap<_, _> = known.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
+        let mut disks: BTreeMap<_, _> =
+            known_disks.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
         let is_first = cluster.is_none();
         if is_first {
             // With a log from data format 1, the identity also has disks that were only seen in hellos. Register them
@@ -273,12 +276,12 @@ impl Trust {
     /// Returns the error message to log about the untrusted sender `from`.
     fn untrusted_error(&self, from: &Hello, reason: Distrust, log: &DiskEntries) -> String {
         let (node, disk) = (from.node, from.disk.id);
-        let unknown = format!("{node} connected with unknown disk {disk}");
+        let prefix = format!("{node} connected with unknown disk {disk}");
         match (reason, self.lost_majority_error(log)) {
             (Distrust::OtherCluster, _) => from.other_cluster(&self.hello()).unwrap_or_default(),
-            (_, Some(majority_error)) => format!("{unknown}: ignored; {majority_error}"),
+            (_, Some(majority_error)) => format!("{prefix}: ignored; {majority_error}"),
             _ => format!(
-                "{unknown} and is ignored, because it has lost its votes and entries; help: restore its old data \
+                "{prefix} and is ignored, because it has lost its votes and entries; help: restore its old data \
                  directory, or run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
             ),
         }
@@ -289,8 +292,8 @@ impl Trust {
         let size = self.local.size as usize;
         (size - self.untrusted.len() < majority(size)).then(|| {
             // Do not suggest restoring the old disk of a node that is being readmitted: that disk is no longer trusted.
-            let readmitted = self.pending_readmit_node(log);
-            let restorable = self.untrusted.keys().filter(|node| Some(**node) != readmitted);
+            let readmit_node = self.pending_readmit_node(log);
+            let restorable = self.untrusted.keys().filter(|node| Some(**node) != readmit_node);
             let restorable: Vec<String> = restorable.map(NodeId::to_string).collect();
             format!(
                 "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with \
@@ -315,8 +318,8 @@ impl Trust {
             Command::Names(registration) => registration.disks.get(&node).copied(),
             _ => None,
         };
-        let known = self.identity.disks.get(&node).map(|disk| disk.id);
-        known.or_else(|| log.values().find_map(from_entry))
+        let committed_disk = self.identity.disks.get(&node).map(|disk| disk.id);
+        committed_disk.or_else(|| log.values().find_map(from_entry))
     }
 
     /// Returns the node's latest Readmit entry that is not known to be committed.
@@ -370,8 +373,8 @@ impl Trust {
     /// both cases, the node does not vote yet.
     fn awaiting_readmit(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
         let since = self.identity.since(node);
-        let awaiting_readmit = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
-        (self.pending_readmit_id(node, log).is_some() || awaiting_readmit).then_some(Distrust::BeingReadmitted)
+        let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
+        (self.pending_readmit_id(node, log).is_some() || is_unaware).then_some(Distrust::BeingReadmitted)
     }
 
     /// Returns `NotNamed` if no committed entry has registered the node's disk yet.
@@ -390,12 +393,13 @@ mod tests {
         let (cluster, log) = (Some(ClusterId(1)), DiskEntries::new());
         let hello =
             |node, since| Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } };
-        let (local, unaware, aware) = (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
-        let disks = [local, aware].map(|hello| (hello.node, hello.disk)).into();
+        let (local, old_hello, new_hello) =
+            (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
+        let disks = [local, new_hello].map(|hello| (hello.node, hello.disk)).into();
         let mut trust = Trust::new(local, Identity { cluster, disks }, &Paper);
-        trust.check_sender(&unaware, None, &log);
+        trust.check_sender(&old_hello, None, &log);
         assert_eq!(trust.untrusted(&log), [(NodeId(2), Distrust::BeingReadmitted)]);
-        for hello in [aware, unaware] {
+        for hello in [new_hello, old_hello] {
             trust.check_sender(&hello, None, &log);
             assert_eq!(trust.untrusted(&log), []);
         }

@@ -54,11 +54,11 @@ pub struct Audit {
     cross_checks: CrossChecks,
     processes: BTreeMap<NodeId, ProcessState>,
     /// The processes that have exited, by disk.
-    exited: BTreeMap<DiskKey, Vec<ProcessState>>,
+    exited_processes: BTreeMap<DiskKey, Vec<ProcessState>>,
     /// The number of [`DiskKey::Unnamed`] keys assigned so far.
-    unnamed_disks: u64,
+    unnamed_disk_count: u64,
     /// How many times each property was checked.
-    judged: BTreeMap<Property, u64>,
+    check_counts: BTreeMap<Property, u64>,
 }
 
 impl ProcessState {
@@ -104,8 +104,8 @@ impl ProcessState {
 }
 
 /// Creates a violation for which `line` is the only evidence.
-fn violation(property: Property, line: &SharedEvent, why: String) -> Violation {
-    Violation { property, earlier: None, event: line.clone(), why }
+fn violation(property: Property, line: &SharedEvent, reason: String) -> Violation {
+    Violation { property, earlier: None, event: line.clone(), why: reason }
 }
 
 impl Audit {
@@ -120,7 +120,7 @@ impl Audit {
 
     /// Returns how many times `property` was checked.
     pub fn judged(&self, property: Property) -> u64 {
-        self.judged.get(&property).copied().unwrap_or(0)
+        self.check_counts.get(&property).copied().unwrap_or(0)
     }
 
     /// Checks the next line and returns the violations it reveals. Each process's lines must be passed in order.
@@ -130,7 +130,7 @@ impl Audit {
             return Vec::new();
         }
         self.count_checks(line);
-        let role_violation = roles::check_role(line).map(|why| violation(Property::LineAgrees, line, why));
+        let role_violation = roles::check_role(line).map(|reason| violation(Property::LineAgrees, line, reason));
         let mut violations: Vec<Violation> = role_violation.into_iter().collect();
         violations.extend(self.advance_process(line));
         let leaders = [Some(line.node).filter(|_| line.role == Role::Leader), roles::named_leader(&line.fact)];
@@ -151,22 +151,25 @@ impl Audit {
     pub fn finish(&self) -> Vec<Violation> {
         let mut by_disk: BTreeMap<DiskKey, Vec<&ProcessState>> = BTreeMap::new();
         let running = self.processes.values().filter(|process| process.start_line.is_some());
-        for process in self.exited.values().flatten().chain(running) {
+        for process in self.exited_processes.values().flatten().chain(running) {
             by_disk.entry(process.disk).or_default().push(process);
         }
-        let lost_state =
+        let restart_violations =
             by_disk.values().flat_map(|runs| runs.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
         let mut sole_disks = SoleDisks::new();
         for (disk, processes) in &by_disk {
             sole_disks.entry(processes[0].last_line.node).and_modify(|sole| *sole = None).or_insert(Some(*disk));
         }
-        lost_state.chain(self.cross_checks.finish(&self.terms, &sole_disks)).chain(self.terms.finish()).collect()
+        restart_violations
+            .chain(self.cross_checks.finish(&self.terms, &sole_disks))
+            .chain(self.terms.finish())
+            .collect()
     }
 
     /// Records that the next line of `node` comes from a different process.
     pub fn end_process(&mut self, node: NodeId) {
         if let Some(process) = self.processes.remove(&node).filter(|process| process.start_line.is_some()) {
-            self.exited.entry(process.disk).or_default().push(process);
+            self.exited_processes.entry(process.disk).or_default().push(process);
         }
     }
 
@@ -174,11 +177,11 @@ impl Audit {
     fn advance_process(&mut self, line: &SharedEvent) -> Option<Violation> {
         if let Fact::Start { size, new_disk, snapshot, last, disk, .. } = line.fact {
             self.size = Some(size);
-            let before =
+            let prev_disk =
                 self.processes.get(&line.node).map(|process| process.disk).filter(|_| !new_disk && disk.is_none());
             self.end_process(line.node);
-            let disk = disk.map(DiskKey::Named).or(before).unwrap_or_else(|| self.new_unnamed_disk());
-            if self.exited.contains_key(&disk) {
+            let disk = disk.map(DiskKey::Named).or(prev_disk).unwrap_or_else(|| self.new_unnamed_disk());
+            if self.exited_processes.contains_key(&disk) {
                 self.count_check(Property::KeptOnDisk);
             }
             let mut process = ProcessState {
@@ -198,31 +201,31 @@ impl Audit {
             self.processes.insert(line.node, ProcessState::new(disk, line));
         }
         let process = self.processes.get_mut(&line.node)?;
-        let before = std::mem::replace(&mut process.last_line, line.clone());
+        let prev_line = std::mem::replace(&mut process.last_line, line.clone());
         let has_gap = std::mem::take(&mut process.has_gap);
-        if line.term > before.term {
+        if line.term > prev_line.term {
             if !has_gap {
                 let term_change = TermChange {
                     is_term_complete: process.is_term_complete,
                     new_term: line.term,
                     log_end: process.log_end,
-                    line: before.clone(),
+                    line: prev_line.clone(),
                 };
                 self.cross_checks.record_term_change(process.disk, term_change);
             }
             process.is_term_complete = !has_gap;
             process.voters.clear();
         }
-        if line.term > before.term || line.role != Role::Leader {
+        if line.term > prev_line.term || line.role != Role::Leader {
             process.leader_state = None;
         }
-        let why = || format!("{} is at t{} after t{}", line.node, line.term, before.term);
-        (line.term < before.term).then(|| contradiction(&before, Property::TermsGrow, line, why()))
+        let reason = || format!("{} is at t{} after t{}", line.node, line.term, prev_line.term);
+        (line.term < prev_line.term).then(|| contradiction(&prev_line, Property::TermsGrow, line, reason()))
     }
 
     fn new_unnamed_disk(&mut self) -> DiskKey {
-        self.unnamed_disks += 1;
-        DiskKey::Unnamed(self.unnamed_disks)
+        self.unnamed_disk_count += 1;
+        DiskKey::Unnamed(self.unnamed_disk_count)
     }
 
     /// Records the vote that `line` casts, mentions or counts, and checks it against the other votes of the term.
@@ -270,23 +273,23 @@ impl Audit {
             }
             return leader_state.observe(line, size, &process.connected, process.snapshot_index);
         }
-        let Fact::State { why, .. } = &line.fact else {
-            let why = format!("{} leads t{}, but no line shows its election", line.node, line.term);
-            return process.is_term_complete.then(|| violation(Property::ElectedByMajority, line, why));
+        let Fact::State { why: cause, .. } = &line.fact else {
+            let reason = format!("{} leads t{}, but no line shows its election", line.node, line.term);
+            return process.is_term_complete.then(|| violation(Property::ElectedByMajority, line, reason));
         };
         self.count_check(Property::ElectedByMajority);
         process.leader_state = Some(LeaderState::new(line, &process.connected));
         let logged_votes = process.is_term_complete.then_some(process.voters.len());
-        let votes = logged_votes.or(why.votes().map(|(votes, _)| votes))?;
-        let why = format!(
+        let votes = logged_votes.or(cause.votes().map(|(votes, _)| votes))?;
+        let reason = format!(
             "{} leads t{}, but its lines show {votes} of {size} votes (pre-votes do not count)",
             line.node, line.term
         );
-        (votes < majority(size as usize)).then(|| violation(Property::ElectedByMajority, line, why))
+        (votes < majority(size as usize)).then(|| violation(Property::ElectedByMajority, line, reason))
     }
 
     fn count_check(&mut self, property: Property) {
-        *self.judged.entry(property).or_default() += 1;
+        *self.check_counts.entry(property).or_default() += 1;
     }
 
     /// Checks the entries in `line` against the node's own log and the logs of all other nodes.
@@ -311,10 +314,10 @@ impl Audit {
             }
             Fact::Compacted { last, sum, .. } => {
                 process.snapshot_index = Some(last.index);
-                let early = process.commit_index.is_some_and(|committed| committed < last.index);
-                let why = format!("{} takes a snapshot through {last}, which it has not committed", line.node);
-                let early = early.then(|| violation(Property::StateMachineSafety, line, why));
-                [early, self.terms.record_checksum(line, *last, *sum), self.terms.record_commit(line, *last)]
+                let is_uncommitted = process.commit_index.is_some_and(|committed| committed < last.index);
+                let reason = format!("{} takes a snapshot through {last}, which it has not committed", line.node);
+                let too_early = is_uncommitted.then(|| violation(Property::StateMachineSafety, line, reason));
+                [too_early, self.terms.record_checksum(line, *last, *sum), self.terms.record_commit(line, *last)]
             }
             Fact::Installed { last, sum, .. } => {
                 // Entries after the snapshot are kept only if the log contains the snapshot's last entry (§7).
@@ -341,12 +344,12 @@ impl Audit {
     ) -> Option<Violation> {
         let end = process.log_end.replace(span.last)?;
         if span.first.index != end.index + 1 {
-            let why = format!("{} appends {}, but its log ends at {end}", line.node, span.first);
+            let reason = format!("{} appends {}, but its log ends at {end}", line.node, span.first);
             let is_follower = matches!(source, Source::Leader(_));
             return Some(violation(
                 if is_follower { Property::LogMatching } else { Property::LeaderAppendOnly },
                 line,
-                why,
+                reason,
             ));
         }
         if span.first.term == end.term { None } else { self.terms.record_start(line, span.first, end) }
@@ -363,15 +366,15 @@ impl Audit {
         let end = process.log_end.replace(EntryId::ZERO).unwrap_or(last);
         process.log_end = self.terms.id_at(end, first.index - 1);
         if let Some(leader_line) = self.terms.leader(line.term, line.node) {
-            let why = format!("the leader of t{} removes {first}", line.term);
-            return Some(contradiction(leader_line, Property::LeaderAppendOnly, line, why));
+            let reason = format!("the leader of t{} removes {first}", line.term);
+            return Some(contradiction(leader_line, Property::LeaderAppendOnly, line, reason));
         }
         if let Some((_, earlier)) = process.max_commit.as_ref().filter(|(committed, _)| *committed >= first.index) {
-            let why = format!("{first} is removed, but {} had logged it as committed", line.node);
-            return Some(contradiction(earlier, Property::StateMachineSafety, line, why));
+            let reason = format!("{first} is removed, but {} had logged it as committed", line.node);
+            return Some(contradiction(earlier, Property::StateMachineSafety, line, reason));
         }
-        let why = format!("{} removes {first} in the entry's own term, although the leader has it", line.node);
-        (first.term == line.term).then(|| violation(Property::LogMatching, line, why))
+        let reason = format!("{} removes {first} in the entry's own term, although the leader has it", line.node);
+        (first.term == line.term).then(|| violation(Property::LogMatching, line, reason))
     }
 
     /// Counts one check for each property that applies to `line`.
@@ -397,26 +400,26 @@ impl Audit {
 /// Checks that a node commits only entries of its own log, and in order.
 fn check_commit(line: &SharedEvent, process: &mut ProcessState, span: &Span) -> Option<Violation> {
     let (first, last) = (span.first, span.last);
-    let before = process.commit_index;
+    let prev_commit = process.commit_index;
     let earlier = process.max_commit.as_ref().map(|(_, line)| line.clone());
     process.record_commit(line, last.index);
     if let Some(end) = process.log_end.filter(|end| end.index < last.index) {
-        let why = format!("{} commits {last}, but its log ends at {end}", line.node);
-        return Some(violation(Property::StateMachineSafety, line, why));
+        let reason = format!("{} commits {last}, but its log ends at {end}", line.node);
+        return Some(violation(Property::StateMachineSafety, line, reason));
     }
-    let before = before.filter(|before| first.index != before + 1)?;
-    let why = format!("{} commits {first} after {before}", line.node);
-    let property = if first.index <= before { Property::CommitGrows } else { Property::StateMachineSafety };
-    Some(Violation { property, earlier, event: line.clone(), why })
+    let prev_commit = prev_commit.filter(|prev_commit| first.index != prev_commit + 1)?;
+    let reason = format!("{} commits {first} after {prev_commit}", line.node);
+    let property = if first.index <= prev_commit { Property::CommitGrows } else { Property::StateMachineSafety };
+    Some(Violation { property, earlier, event: line.clone(), why: reason })
 }
 
 /// Checks that no persistent state was lost between two processes on the same disk. Timestamps cannot prove which ran
 /// first, so a violation is reported only if both orders are impossible.
 fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violation> {
-    let contradicts = |before: &ProcessState, after: &ProcessState| {
+    let check_order = |before: &ProcessState, after: &ProcessState| {
         let start = after.start_line.as_ref()?;
         let Fact::Start { last, .. } = start.fact else { return None };
-        let report = |line, why| Some(contradiction(line, Property::KeptOnDisk, start, why));
+        let report = |line, reason| Some(contradiction(line, Property::KeptOnDisk, start, reason));
         if start.term < before.last_line.term {
             return report(
                 &before.last_line,
@@ -431,5 +434,5 @@ fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violatio
         let end = before.log_end.filter(|end| end.term == start.term && end.index > last.index)?;
         report(&before.last_line, format!("its log ends at {last}, but {end} of the current term was on its disk"))
     };
-    contradicts(first, second).filter(|_| contradicts(second, first).is_some())
+    check_order(first, second).filter(|_| check_order(second, first).is_some())
 }

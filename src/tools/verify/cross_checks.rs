@@ -102,39 +102,39 @@ impl CrossChecks {
             let candidacy = Vote { candidate, candidate_disk, log_end, line: line.clone() };
             // If the node was a candidate with two different disks in this term, no line shows which of the two logs a
             // voter compared. Clear `log_end`, which disables the up-to-date check.
-            let known = self.candidates.entry((candidate, line.term)).or_insert((disk, candidacy));
-            known.1.log_end = known.1.log_end.filter(|_| known.0 == disk);
+            let recorded = self.candidates.entry((candidate, line.term)).or_insert((disk, candidacy));
+            recorded.1.log_end = recorded.1.log_end.filter(|_| recorded.0 == disk);
         }
-        let known = self.votes.entry((disk, line.term)).or_insert_with(|| Vote {
+        let vote = self.votes.entry((disk, line.term)).or_insert_with(|| Vote {
             candidate,
             candidate_disk,
             log_end,
             line: line.clone(),
         });
-        if known.candidate != candidate {
-            let why = format!("{} votes for {} and for {candidate} in t{}", line.node, known.candidate, line.term);
-            return Some(contradiction(&known.line, Property::OneVote, line, why));
+        if vote.candidate != candidate {
+            let reason = format!("{} votes for {} and for {candidate} in t{}", line.node, vote.candidate, line.term);
+            return Some(contradiction(&vote.line, Property::OneVote, line, reason));
         }
-        let known = &self.votes[&(disk, line.term)];
-        self.check_up_to_date(known, line.term).filter(|_| Arc::ptr_eq(&known.line, line))
+        let vote = &self.votes[&(disk, line.term)];
+        self.check_up_to_date(vote, line.term).filter(|_| Arc::ptr_eq(&vote.line, line))
     }
 
     /// Checks that the candidate's log is at least as up-to-date as the voter's (§5.4.1).
     fn check_up_to_date(&self, vote: &Vote, term: Term) -> Option<Violation> {
-        let (disk, candidate) = self.candidates.get(&(vote.candidate, term))?;
+        let (disk, candidacy) = self.candidates.get(&(vote.candidate, term))?;
         // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
         // an empty disk. The vote may then be for the other candidacy, so check it only if the voter was connected to
         // the disk of the recorded candidacy.
         if matches!(disk, DiskKey::Named(disk) if vote.candidate_disk != Some(*disk)) {
             return None;
         }
-        let (candidate_end, voter_end) = (candidate.log_end?, vote.log_end?);
-        let why = format!(
+        let (candidate_end, voter_end) = (candidacy.log_end?, vote.log_end?);
+        let reason = format!(
             "the log of {} ends at {candidate_end}, but the log of its voter {} ends at {voter_end}",
             vote.candidate, vote.line.node
         );
         let is_older = (candidate_end.term, candidate_end.index) < (voter_end.term, voter_end.index);
-        is_older.then(|| contradiction(&candidate.line, Property::UpToDateVote, &vote.line, why))
+        is_older.then(|| contradiction(&candidacy.line, Property::UpToDateVote, &vote.line, reason))
     }
 
     pub fn record_vote_claim(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk) {
@@ -171,15 +171,15 @@ impl CrossChecks {
     fn check_vote_claim(&self, disk: DiskKey, Claim { peer: voter, line, .. }: &Claim) -> Option<Violation> {
         let term = line.term;
         if let Some(vote) = self.votes.get(&(disk, term)) {
-            let why =
+            let reason =
                 format!("{voter} voted for {} in t{term}, and {} counts its vote, too", vote.candidate, line.node);
             let is_for_other = vote.candidate != line.node;
-            return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, why));
+            return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, reason));
         }
         let change =
             self.term_change(disk, term).filter(|change| change.is_term_complete || change.line.term < term)?;
-        let why = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
-        Some(contradiction(&change.line, Property::ElectedByMajority, line, why))
+        let reason = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
+        Some(contradiction(&change.line, Property::ElectedByMajority, line, reason))
     }
 
     /// Checks that the follower's own lines do not rule out that it stored `last` in the leader's term.
@@ -191,14 +191,14 @@ impl CrossChecks {
         last: EntryId,
     ) -> Option<Violation> {
         let change = self.term_change(disk, line.term)?;
-        let why = match change.log_end {
+        let detail = match change.log_end {
             _ if change.line.term < line.term => format!("which never was in t{}", line.term),
             Some(log_end) if terms.log_contains(log_end, last) == Some(false) => {
                 format!("whose log ends at {log_end} in t{}", line.term)
             }
             _ => return None,
         };
-        let why = format!("{} counts {last} on {follower}, {why}", line.node);
-        Some(contradiction(&change.line, Property::CommitByMajority, line, why))
+        let reason = format!("{} counts {last} on {follower}, {detail}", line.node);
+        Some(contradiction(&change.line, Property::CommitByMajority, line, reason))
     }
 }

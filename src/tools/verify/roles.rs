@@ -10,7 +10,7 @@ use crate::types::{NodeId, Role};
 /// Returns an error message if a node in the event's role cannot log this event.
 pub fn check_role(event: &Event) -> Option<String> {
     use Role::{Candidate, Follower, Leader, PreCandidate};
-    let roles: &[Role] = match &event.fact {
+    let valid_roles: &[Role] = match &event.fact {
         Fact::Start { .. } | Fact::HeartbeatReceived { .. } | Fact::Installed { .. } => &[Follower],
         Fact::Append { source: Source::Leader(_), .. } => &[Follower],
         Fact::Append { .. } | Fact::Replicated { .. } | Fact::HeartbeatSent { .. } => &[Leader],
@@ -24,7 +24,8 @@ pub fn check_role(event: &Event) -> Option<String> {
         }
         _ => return None,
     };
-    (!roles.contains(&event.role)).then(|| format!("a {} cannot log this {} line", event.role, event.fact.topic()))
+    (!valid_roles.contains(&event.role))
+        .then(|| format!("a {} cannot log this {} line", event.role, event.fact.topic()))
 }
 
 /// Returns the node that `fact` identifies as the leader of its term, if any.

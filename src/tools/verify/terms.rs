@@ -48,9 +48,9 @@ pub struct Terms {
 impl Terms {
     /// Records `leader` as the leader of the line's term, and checks that the term has no other leader.
     pub fn record_leader(&mut self, line: &SharedEvent, leader: NodeId) -> Option<Violation> {
-        let (known, earlier) = self.leaders.entry(line.term).or_insert_with(|| (leader, line.clone()));
-        let why = format!("{known} leads t{}, and so does {leader}", line.term);
-        (*known != leader).then(|| contradiction(earlier, Property::ElectionSafety, line, why))
+        let (known_leader, earlier) = self.leaders.entry(line.term).or_insert_with(|| (leader, line.clone()));
+        let reason = format!("{known_leader} leads t{}, and so does {leader}", line.term);
+        (*known_leader != leader).then(|| contradiction(earlier, Property::ElectionSafety, line, reason))
     }
 
     /// Returns the first line that shows `node` as the leader of `term`, if any.
@@ -60,15 +60,15 @@ impl Terms {
 
     /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that all logs agree.
     pub fn record_start(&mut self, line: &SharedEvent, first: EntryId, prev: EntryId) -> Option<Violation> {
-        let new = || TermStart { first: first.index, prev, line: line.clone() };
-        let known = self.starts.entry(first.term).or_insert_with(new);
-        if (known.first, known.prev) != (first.index, prev) {
-            let earlier = EntryId::new(known.first, first.term);
-            let why = format!(
-                "{first} comes after {prev}, but the first entry of t{}, {earlier}, after {}",
-                first.term, known.prev
+        let new_start = || TermStart { first: first.index, prev, line: line.clone() };
+        let start = self.starts.entry(first.term).or_insert_with(new_start);
+        if (start.first, start.prev) != (first.index, prev) {
+            let known_first = EntryId::new(start.first, first.term);
+            let reason = format!(
+                "{first} comes after {prev}, but the first entry of t{}, {known_first}, after {}",
+                first.term, start.prev
             );
-            return Some(contradiction(&known.line, Property::LogMatching, line, why));
+            return Some(contradiction(&start.line, Property::LogMatching, line, reason));
         }
         self.check_leader_completeness(first.term).filter(|_| Arc::ptr_eq(&self.starts[&first.term].line, line))
     }
@@ -78,7 +78,7 @@ impl Terms {
         let mut id = end;
         while index < id.index {
             match self.starts.get(&id.term) {
-                Some(term) if index < term.first => id = term.prev,
+                Some(start) if index < start.first => id = start.prev,
                 Some(_) => id.index = index,
                 None => return None,
             }
@@ -94,90 +94,90 @@ impl Terms {
     /// Records that entry `id` is committed, and checks it against the committed entries of other terms.
     pub fn record_commit(&mut self, line: &SharedEvent, id: EntryId) -> Option<Violation> {
         let is_higher =
-            self.max_commits.range(..=line.term).next_back().is_none_or(|(_, (known, _))| known.index < id.index);
+            self.max_commits.range(..=line.term).next_back().is_none_or(|(_, (highest, _))| highest.index < id.index);
         if is_higher {
             self.max_commits.insert(line.term, (id, line.clone()));
             // Remove the later terms whose highest committed index does not exceed this one.
-            while let Some((term, (known, _))) = self.max_commits.range(line.term + 1..).next()
-                && known.index <= id.index
+            while let Some((term, (highest, _))) = self.max_commits.range(line.term + 1..).next()
+                && highest.index <= id.index
             {
                 let term = *term;
                 self.max_commits.remove(&term);
             }
         }
         let bound = || (id.index, line.clone());
-        let known = self.committed.entry(id.term).or_insert_with(|| CommittedRange { first: bound(), last: bound() });
-        if id.index < known.first.0 {
-            known.first = bound();
+        let range = self.committed.entry(id.term).or_insert_with(|| CommittedRange { first: bound(), last: bound() });
+        if id.index < range.first.0 {
+            range.first = bound();
         }
-        if id.index > known.last.0 {
-            known.last = bound();
+        if id.index > range.last.0 {
+            range.last = bound();
         }
         // Terms never decrease along a log, so committed entries of earlier terms must precede this one, and those of
         // later terms must follow it.
-        let before = self.committed.range(..id.term).next_back().map(|(term, known)| (*term, &known.last));
-        let after = self.committed.range(id.term + 1..).next().map(|(term, known)| (*term, &known.first));
-        let before = before.filter(|(_, (index, _))| *index >= id.index);
-        let (term, (index, earlier)) = before.or(after.filter(|(_, (index, _))| *index <= id.index))?;
-        let other = EntryId::new(*index, term);
-        let why = format!("{id} is committed by {}, and {other} by {}", line.node, earlier.node);
-        Some(contradiction(earlier, Property::StateMachineSafety, line, why))
+        let prev_bound = self.committed.range(..id.term).next_back().map(|(term, range)| (*term, &range.last));
+        let next_bound = self.committed.range(id.term + 1..).next().map(|(term, range)| (*term, &range.first));
+        let prev_bound = prev_bound.filter(|(_, (index, _))| *index >= id.index);
+        let (term, (index, earlier)) = prev_bound.or(next_bound.filter(|(_, (index, _))| *index <= id.index))?;
+        let other_id = EntryId::new(*index, term);
+        let reason = format!("{id} is committed by {}, and {other_id} by {}", line.node, earlier.node);
+        Some(contradiction(earlier, Property::StateMachineSafety, line, reason))
     }
 
     /// Checks that the leader of `term` had all entries committed in earlier terms (§5.4). At its election, its log
     /// ended just before the term's first entry.
     fn check_leader_completeness(&self, term: Term) -> Option<Violation> {
         let start = self.starts.get(&term)?;
-        let (_, (id, committed)) = self.max_commits.range(..term).next_back()?;
-        let why =
+        let (_, (id, commit_line)) = self.max_commits.range(..term).next_back()?;
+        let reason =
             format!("{id} is committed, but not in the log of the leader of t{term}, which ended at {}", start.prev);
         let is_missing = self.log_contains(start.prev, *id) == Some(false);
-        is_missing.then(|| contradiction(committed, Property::LeaderCompleteness, &start.line, why))
+        is_missing.then(|| contradiction(commit_line, Property::LeaderCompleteness, &start.line, reason))
     }
 
     /// Records the texts and checksum of `span`, and checks that they match earlier lines about the same entries. A
     /// text mismatch is reported as a violation of `property`.
     pub fn record_span(&mut self, line: &SharedEvent, span: &Span, property: Property) -> Option<Violation> {
         for id in [span.first, span.last] {
-            let known = self.texts.entry(id).or_insert_with(|| line.clone());
-            let (text, before) = (text(line, id), text(known, id));
-            if text != before {
-                let shown = |text: Option<&EntryText>| text.map(EntryText::to_string).unwrap_or_default();
-                let (text, before) = (shown(text), shown(before));
-                let why = format!("{} shows {id} as {text}, and {} as {before}", line.node, known.node);
-                return Some(contradiction(known, property, line, why));
+            let earlier = self.texts.entry(id).or_insert_with(|| line.clone());
+            let (text, earlier_text) = (entry_text(line, id), entry_text(earlier, id));
+            if text != earlier_text {
+                let display = |text: Option<&EntryText>| text.map(EntryText::to_string).unwrap_or_default();
+                let (text, earlier_text) = (display(text), display(earlier_text));
+                let reason = format!("{} shows {id} as {text}, and {} as {earlier_text}", line.node, earlier.node);
+                return Some(contradiction(earlier, property, line, reason));
             }
         }
-        let sum = span.sum.or_else(|| self.compute_checksum(span));
-        sum.and_then(|sum| self.record_checksum(line, span.last, sum))
+        let checksum = span.sum.or_else(|| self.compute_checksum(span));
+        checksum.and_then(|checksum| self.record_checksum(line, span.last, checksum))
     }
 
     /// Computes the checksum of the log up to the span's last entry. Returns `None` unless the line shows that entry in
     /// full and the preceding checksum is known.
-    fn compute_checksum(&self, Span { first, last, closing, .. }: &Span) -> Option<u32> {
-        let before = match first.index {
+    fn compute_checksum(&self, Span { first, last, closing: last_text, .. }: &Span) -> Option<u32> {
+        let prev_checksum = match first.index {
             1 => 0,
             _ => self.checksums.get(&self.id_at(*first, first.index - 1)?)?.0,
         };
-        match closing {
-            EntryText::Noop => Some(chain(before, *last, Content::Noop)),
-            EntryText::Text(text) => Some(chain(before, *last, Content::Text(text))),
+        match last_text {
+            EntryText::Noop => Some(chain(prev_checksum, *last, Content::Noop)),
+            EntryText::Text(text) => Some(chain(prev_checksum, *last, Content::Text(text))),
             // `Words` is the text of any other command, such as a key/value write. If it contains a Unicode escape, the
             // checksum is unknown: the first release may have computed it over different characters.
-            EntryText::Words(words) if words.contains("\\u{") => None,
-            EntryText::Words(words) => Some(chain(before, *last, Content::Words(words))),
+            EntryText::Words(command) if command.contains("\\u{") => None,
+            EntryText::Words(command) => Some(chain(prev_checksum, *last, Content::Words(command))),
             EntryText::Long { .. } | EntryText::LongWrite { .. } => None,
         }
     }
 
     /// Records the checksum of the log up to entry `id`, and checks that it matches earlier lines.
-    pub fn record_checksum(&mut self, line: &SharedEvent, id: EntryId, sum: u32) -> Option<Violation> {
-        let (known, earlier) = self.checksums.entry(id).or_insert_with(|| (sum, line.clone()));
-        let why = format!(
-            "{} has the checksum {sum:08x} of the log through {id}, and {} {known:08x}",
+    pub fn record_checksum(&mut self, line: &SharedEvent, id: EntryId, checksum: u32) -> Option<Violation> {
+        let (expected, earlier) = self.checksums.entry(id).or_insert_with(|| (checksum, line.clone()));
+        let reason = format!(
+            "{} has the checksum {checksum:08x} of the log through {id}, and {} {expected:08x}",
             line.node, earlier.node
         );
-        (*known != sum).then(|| contradiction(earlier, Property::LogMatching, line, why))
+        (*expected != checksum).then(|| contradiction(earlier, Property::LogMatching, line, reason))
     }
 
     /// Rechecks Leader Completeness after the last line, since a commit may be observed after a later election.
@@ -187,7 +187,7 @@ impl Terms {
 }
 
 /// Returns the text that `line` shows for `id`, which must be the first or last entry of the line's span.
-fn text(line: &Event, id: EntryId) -> Option<&EntryText> {
+fn entry_text(line: &Event, id: EntryId) -> Option<&EntryText> {
     match &line.fact {
         Fact::Append { span, .. } | Fact::Commit { span } if span.last == id => Some(&span.closing),
         Fact::Append { span, .. } | Fact::Commit { span } => Some(&span.opening),
@@ -196,6 +196,6 @@ fn text(line: &Event, id: EntryId) -> Option<&EntryText> {
 }
 
 /// Creates a violation in which `line` contradicts `earlier`.
-pub fn contradiction(earlier: &SharedEvent, property: Property, line: &SharedEvent, why: String) -> Violation {
-    Violation { property, earlier: Some(earlier.clone()), event: line.clone(), why }
+pub fn contradiction(earlier: &SharedEvent, property: Property, line: &SharedEvent, reason: String) -> Violation {
+    Violation { property, earlier: Some(earlier.clone()), event: line.clone(), why: reason }
 }

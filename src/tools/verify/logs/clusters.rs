@@ -82,18 +82,17 @@ pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
     let mut tracker = Clusters::default();
     processes.iter().for_each(|_| _ = tracker.add_process());
     let mut has_peer = vec![false; processes.len()];
-    for (number, process) in processes.iter().enumerate() {
+    for (i, process) in processes.iter().enumerate() {
         for line in process.lines.iter().filter(|line| line.is_sure) {
-            has_peer[number] |= matches!(line.event.fact, Fact::Peer { disk: Some(_), .. });
-            tracker.observe(number, &line.event);
+            has_peer[i] |= matches!(line.event.fact, Fact::Peer { disk: Some(_), .. });
+            tracker.observe(i, &line.event);
         }
     }
     group_unmarked(processes, &mut tracker.sets);
-    let clusters: Vec<usize> = (0..processes.len()).map(|number| tracker.cluster_of(number)).collect();
+    let clusters: Vec<usize> = (0..processes.len()).map(|i| tracker.cluster_of(i)).collect();
     let mut forms_run: HashMap<usize, bool> = HashMap::new();
-    (0..processes.len()).for_each(|number| {
-        *forms_run.entry(clusters[number]).or_default() |= has_peer[number] || !processes[number].is_marked
-    });
+    (0..processes.len())
+        .for_each(|i| *forms_run.entry(clusters[i]).or_default() |= has_peer[i] || !processes[i].is_marked);
     let is_run = |cluster: &usize| forms_run[cluster];
     let mut run = clusters.iter().copied().find(is_run).unwrap_or(0);
     let membership = |cluster: &usize| {
@@ -107,18 +106,18 @@ pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
 /// to belong to the n-th run. There are only as many runs as every node has had new disks; further disks join the last
 /// run.
 fn group_unmarked(processes: &[ProcessLines], sets: &mut UnionFind) {
-    let mut disks: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut disk_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut disk_numbers = Vec::new();
-    for (number, process) in processes.iter().enumerate().filter(|(_, process)| !process.is_marked) {
-        let is_new = |event: &Event| matches!(event.fact, Fact::Start { new_disk: true, .. });
-        let count = disks.entry(process.node).or_default();
-        *count += usize::from(process.lines.first().is_some_and(|line| is_new(&line.event)));
-        disk_numbers.push((number, *count));
+    for (i, process) in processes.iter().enumerate().filter(|(_, process)| !process.is_marked) {
+        let has_new_disk = |event: &Event| matches!(event.fact, Fact::Start { new_disk: true, .. });
+        let count = disk_counts.entry(process.node).or_default();
+        *count += usize::from(process.lines.first().is_some_and(|line| has_new_disk(&line.event)));
+        disk_numbers.push((i, *count));
     }
-    let runs = disks.values().copied().min().unwrap_or(0).max(1);
-    let mut first: BTreeMap<usize, usize> = BTreeMap::new();
-    for (number, disk) in disk_numbers {
-        let set = *first.entry(disk.clamp(1, runs)).or_insert(number);
-        sets.union(number, set);
+    let run_count = disk_counts.values().copied().min().unwrap_or(0).max(1);
+    let mut first_of_run: BTreeMap<usize, usize> = BTreeMap::new();
+    for (i, disk_number) in disk_numbers {
+        let set = *first_of_run.entry(disk_number.clamp(1, run_count)).or_insert(i);
+        sets.union(i, set);
     }
 }

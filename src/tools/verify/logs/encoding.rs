@@ -27,8 +27,8 @@ const MAGIC_NUMBERS: [(&[u8], &str); 11] = [
 ];
 
 pub fn detect(head: &[u8]) -> FileKind {
-    if let Some((_, what)) = MAGIC_NUMBERS.iter().find(|(magic, _)| head.starts_with(magic)) {
-        return FileKind::Other(what);
+    if let Some((_, description)) = MAGIC_NUMBERS.iter().find(|(magic, _)| head.starts_with(magic)) {
+        return FileKind::Other(description);
     }
     match head {
         // UTF-16 without a byte order mark: each ASCII character has one zero byte.

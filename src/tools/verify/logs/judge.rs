@@ -70,12 +70,12 @@ struct Findings {
 /// reported as [`Verdict::Unjudged`].
 pub fn judge(logs: &Logs) -> Judgement {
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
-    let verified = audit(logs.lines.iter().filter(|line| line.is_sure));
-    let mut all = if all_verified { Findings::default() } else { audit(logs.lines.iter()) };
-    let check_counts = if all_verified { &verified.check_counts } else { &all.check_counts };
-    let mut violations = verified.violations;
+    let verified_findings = audit(logs.lines.iter().filter(|line| line.is_sure));
+    let mut all_findings = if all_verified { Findings::default() } else { audit(logs.lines.iter()) };
+    let check_counts = if all_verified { &verified_findings.check_counts } else { &all_findings.check_counts };
+    let mut violations = verified_findings.violations;
     let index_of = |event: &Arc<Event>| logs.lines.iter().position(|line| Arc::ptr_eq(&line.event, event));
-    let broken = |(Violation { earlier, event, why, .. }, more): (Violation, usize)| Broken {
+    let to_broken = |(Violation { earlier, event, why, .. }, more): (Violation, usize)| Broken {
         why,
         line: index_of(&event).unwrap_or(0),
         earlier: earlier.as_ref().and_then(index_of),
@@ -83,12 +83,12 @@ pub fn judge(logs: &Logs) -> Judgement {
     };
     let mut verdict = |property: &Property| {
         if let Some(found) = violations.remove(property) {
-            return Verdict::Broken(broken(found));
+            return Verdict::Broken(to_broken(found));
         }
-        if let Some(found) = all.violations.remove(property) {
-            return Verdict::Unjudged(broken(found));
+        if let Some(found) = all_findings.violations.remove(property) {
+            return Verdict::Unjudged(to_broken(found));
         }
-        check_counts.get(property).filter(|times| **times > 0).map_or(Verdict::NotSeen, |times| Verdict::Holds(*times))
+        check_counts.get(property).filter(|count| **count > 0).map_or(Verdict::NotSeen, |count| Verdict::Holds(*count))
     };
     Judgement { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
 }

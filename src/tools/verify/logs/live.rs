@@ -22,7 +22,7 @@ use crate::types::NodeId;
 pub struct LiveJudge {
     audit: Audit,
     /// The number of lines that `audit` has observed.
-    lines: usize,
+    line_count: usize,
     /// In a long run, each new line is compared with between `window` and `2 * window` earlier lines.
     window: usize,
     /// A second audit that starts `window` lines after `audit`. It replaces `audit` once `audit` has observed
@@ -41,9 +41,9 @@ struct RunningProcess {
     /// The process's index in [`Clusters`].
     process: usize,
     /// The sequence number of the last line.
-    last_number: u64,
+    last_seq: u64,
     /// The number of lines received.
-    lines: usize,
+    line_count: usize,
     /// Whether the process is known to be real: its START line or [`MIN_LINES_WITHOUT_START`] lines have arrived. Until
     /// then, its ID may come from an altered line, whose mark decodes to a random ID.
     is_confirmed: bool,
@@ -56,7 +56,7 @@ impl LiveJudge {
 
     /// Returns the number of lines that the verdict covers.
     pub fn lines(&self) -> usize {
-        self.lines
+        self.line_count
     }
 
     /// Checks the next line, given as its text (including the mark) and the parsed event.
@@ -68,22 +68,22 @@ impl LiveJudge {
             return;
         }
         self.needs_full_check = !self.audit.observe(event).is_empty();
-        self.lines += 1;
-        if self.lines > self.window {
+        self.line_count += 1;
+        if self.line_count > self.window {
             self.next_audit.observe(event);
         }
-        if self.lines == 2 * self.window {
-            (self.audit, self.lines) = (std::mem::take(&mut self.next_audit), self.window);
+        if self.line_count == 2 * self.window {
+            (self.audit, self.line_count) = (std::mem::take(&mut self.next_audit), self.window);
         }
     }
 
     /// Updates the node's current process. Returns `false` unless the line continues that process or begins a new one.
     fn advance_process(&mut self, mark: MarkInfo, event: &Event) -> bool {
         let node = event.node;
-        if let Some(RunningProcess { life, is_confirmed: is_sure, .. }) = self.running.get(&node)
+        if let Some(RunningProcess { life, is_confirmed, .. }) = self.running.get(&node)
             && *life != mark.life
         {
-            if !is_sure {
+            if !is_confirmed {
                 return false;
             }
             self.exited.insert((node, *life));
@@ -92,21 +92,21 @@ impl LiveJudge {
         let is_new = !self.running.contains_key(&node);
         let running = self.running.entry(node).or_insert_with(|| {
             let process = self.clusters.add_process();
-            RunningProcess { life: mark.life, process, last_number: 0, lines: 0, is_confirmed: mark.is_start }
+            RunningProcess { life: mark.life, process, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
         });
-        if mark.number <= running.last_number || self.exited.contains(&(node, mark.life)) {
+        if mark.number <= running.last_seq || self.exited.contains(&(node, mark.life)) {
             return false;
         }
         for audit in [&mut self.audit, &mut self.next_audit] {
             if is_new && !matches!(event.fact, Fact::Start { .. }) {
                 audit.end_process(node);
-            } else if mark.number > running.last_number + 1 {
+            } else if mark.number > running.last_seq + 1 {
                 audit.missed(node);
             }
         }
-        running.last_number = mark.number;
-        running.lines += 1;
-        running.is_confirmed |= running.lines >= MIN_LINES_WITHOUT_START;
+        running.last_seq = mark.number;
+        running.line_count += 1;
+        running.is_confirmed |= running.line_count >= MIN_LINES_WITHOUT_START;
         self.clusters.observe(running.process, event);
         true
     }
@@ -119,7 +119,7 @@ impl LiveJudge {
         }
         let verdict = |property| match self.audit.judged(property) {
             0 => Verdict::NotSeen,
-            times => Verdict::Holds(times),
+            count => Verdict::Holds(count),
         };
         Some(Judgement { verdicts: Property::ALL.map(|property| (property, verdict(property))).into() })
     }
@@ -166,7 +166,7 @@ mod tests {
     /// For any contiguous slice of a log, a live verdict must equal that of [`judge`].
     #[test]
     fn live_verdict_matches_full_check() {
-        let (mut conclusive, mut correct_runs) = (0, 0);
+        let (mut conclusive_runs, mut correct_runs) = (0, 0);
         for seed in 0..cases(60) {
             let random = &mut Random::from_seed(seed);
             let is_correct = random.below(2) == 0;
@@ -189,12 +189,12 @@ mod tests {
             // Count only the slices that are long enough for that.
             if is_correct && is_from_start && !is_delayed && end > 40 {
                 correct_runs += 1;
-                conclusive += usize::from(judgement.is_some());
+                conclusive_runs += usize::from(judgement.is_some());
             }
         }
         assert!(
-            correct_runs > 10 && conclusive * 10 > correct_runs * 9,
-            "it has judged {conclusive} of {correct_runs} honest runs alone"
+            correct_runs > 10 && conclusive_runs * 10 > correct_runs * 9,
+            "only {conclusive_runs} of {correct_runs} correct runs had a live verdict"
         );
     }
 

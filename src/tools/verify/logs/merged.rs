@@ -56,11 +56,11 @@ impl Logs {
         for line in std::mem::take(&mut self.lines) {
             runs.entry(line.run).or_default().push(line);
         }
-        let logs = |lines: Vec<LogLine>| {
+        let to_run = |lines: Vec<LogLine>| {
             let first = lines.iter().map(|line| line.place).min();
             (first, Logs { lines, files: self.files.clone(), ..Logs::default() })
         };
-        let mut runs: Vec<_> = runs.into_values().map(logs).collect();
+        let mut runs: Vec<_> = runs.into_values().map(to_run).collect();
         runs.sort_by_key(|(first, _)| *first);
         if runs.is_empty() {
             return vec![self];

@@ -35,8 +35,8 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
     let mut prev_time = Duration::ZERO;
     let mut lines = Vec::new();
     for (cluster, process) in sort_processes(processes) {
-        for (number, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
-            let is_first = number == 0;
+        for (i, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
+            let is_first = i == 0;
             event.at = order::on_its_day(event.at, prev_time, is_first);
             prev_time = event.at;
             lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
@@ -49,23 +49,23 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
 /// Processes that used the same data directory (disk) are then reordered by term, which never decreases on one disk.
 fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLines)> {
     let place = |line: Option<&ProcessLine>| line.map(|line| line.place);
-    let mut spans: Vec<_> =
+    let mut ranges: Vec<_> =
         processes.iter().map(|(_, process)| (place(process.lines.first()), place(process.lines.last()))).collect();
-    spans.sort();
+    ranges.sort();
     let file = |place: Option<FilePlace>| place.map(|place| place.file);
-    let is_sequential = spans.windows(2).all(|pair| pair[0].1 < pair[1].0 && file(pair[0].0) == file(pair[1].0));
+    let is_sequential = ranges.windows(2).all(|pair| pair[0].1 < pair[1].0 && file(pair[0].0) == file(pair[1].0));
     processes.sort_by_key(|(_, process)| {
         (place(process.lines.first()).filter(|_| is_sequential), process.lines.first().map(|line| line.event.at))
     });
     let mut by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
-    for (number, (_, process)) in processes.iter().enumerate() {
-        process.disk().into_iter().for_each(|disk| by_disk.entry(disk).or_default().push(number));
+    for (index, (_, process)) in processes.iter().enumerate() {
+        process.disk().into_iter().for_each(|disk| by_disk.entry(disk).or_default().push(index));
     }
     let mut rank: Vec<usize> = (0..processes.len()).collect();
-    for numbers in by_disk.into_values() {
-        let mut sorted = numbers.clone();
-        sorted.sort_by_key(|number| processes[*number].1.terms());
-        numbers.into_iter().zip(sorted).for_each(|(place, number)| rank[number] = place);
+    for indexes in by_disk.into_values() {
+        let mut sorted = indexes.clone();
+        sorted.sort_by_key(|index| processes[*index].1.terms());
+        indexes.into_iter().zip(sorted).for_each(|(position, index)| rank[index] = position);
     }
     let mut processes: Vec<_> = rank.into_iter().zip(processes).collect();
     processes.sort_by_key(|(rank, _)| *rank);

@@ -68,66 +68,66 @@ struct Position {
     /// The index of the process. Processes with marks come first.
     process: usize,
     /// The line's sequence number, or that of the preceding line if `is_guess` is set.
-    number: u64,
+    seq: u64,
     /// Whether the line is unverified, so that its position is inferred from the order in the file.
     is_guess: bool,
 }
 
 /// Groups `items` by process. Also returns the holes and the number of duplicates.
 pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
-    let (mut placements, marked_count, repeated) = place_verified(&items);
+    let (mut placements, marked_count, duplicates) = place_verified(&items);
     keep_one_parse(&items, &mut placements);
     place_unverified(&items, &mut placements, marked_count);
     let mut lines: BTreeMap<usize, Vec<(Position, ParsedLine)>> = BTreeMap::new();
     for (placement, item) in placements.into_iter().zip(items) {
-        if let Placement::Placed(at) = placement {
-            lines.entry(at.process).or_default().push((at, item));
+        if let Placement::Placed(position) = placement {
+            lines.entry(position.process).or_default().push((position, item));
         }
     }
     let mut holes = Vec::new();
-    let process = |(number, lines)| process(lines, number < marked_count, &mut holes);
-    (lines.into_iter().map(process).collect(), holes, repeated)
+    let build = |(index, lines)| build_process(lines, index < marked_count, &mut holes);
+    (lines.into_iter().map(build).collect(), holes, duplicates)
 }
 
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
 /// number of processes and the number of duplicates.
 fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
-    let mut marked: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
-    for (number, item) in items.iter().enumerate() {
+    let mut by_process: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
+    for (index, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
-            marked.entry((item.node, mark.life)).or_default().push((mark, number));
+            by_process.entry((item.node, mark.life)).or_default().push((mark, index));
         }
     }
-    let mut processes: Vec<Vec<(MarkInfo, usize)>> = marked.into_values().collect();
-    processes.iter_mut().for_each(|lines| lines.sort_by_key(|(mark, item)| (mark.number, *item)));
-    processes.sort_by_key(|lines| lines.iter().map(|(_, item)| *item).min());
+    let mut processes: Vec<Vec<(MarkInfo, usize)>> = by_process.into_values().collect();
+    processes.iter_mut().for_each(|lines| lines.sort_by_key(|(mark, index)| (mark.number, *index)));
+    processes.sort_by_key(|lines| lines.iter().map(|(_, index)| *index).min());
     let candidate_count = processes.len();
     processes.retain(|lines| lines[0].0.is_start || lines.chunk_by(same_number).count() >= MIN_LINES_WITHOUT_START);
     // An altered line may decode to a real process by chance. Its sequence number then either has no neighbours or
     // collides with that of a different line. Such lines stay unverified.
     let has_altered_lines = processes.len() < candidate_count;
-    let (mut placements, mut repeated) = (vec![Placement::Unverified; items.len()], 0);
+    let (mut placements, mut duplicates) = (vec![Placement::Unverified; items.len()], 0);
     for (process, lines) in processes.iter().enumerate() {
-        let numbers: Vec<&[(MarkInfo, usize)]> = lines.chunk_by(same_number).collect();
-        for (place, copies) in numbers.iter().enumerate() {
+        let groups: Vec<&[(MarkInfo, usize)]> = lines.chunk_by(same_number).collect();
+        for (index, copies) in groups.iter().enumerate() {
             let (mark, first) = copies[0];
-            let has_number = |place: usize, number| numbers.get(place).is_some_and(|lines| lines[0].0.number == number);
+            let has_number = |index: usize, number| groups.get(index).is_some_and(|lines| lines[0].0.number == number);
             let is_isolated = !mark.is_start
-                && !has_number(place.wrapping_sub(1), mark.number - 1)
-                && !has_number(place + 1, mark.number + 1);
+                && !has_number(index.wrapping_sub(1), mark.number - 1)
+                && !has_number(index + 1, mark.number + 1);
             if (has_altered_lines && is_isolated) || copies.iter().any(|(_, i)| items[*i].event != items[first].event) {
                 continue;
             }
             copies.iter().for_each(|(_, copy)| placements[*copy] = Placement::Dropped);
-            placements[first] = Placement::Placed(Position { process, number: mark.number, is_guess: false });
-            repeated += copies.len() - 1;
+            placements[first] = Placement::Placed(Position { process, seq: mark.number, is_guess: false });
+            duplicates += copies.len() - 1;
         }
     }
-    (placements, processes.len(), repeated)
+    (placements, processes.len(), duplicates)
 }
 
-fn same_number((one, _): &(MarkInfo, usize), (other, _): &(MarkInfo, usize)) -> bool {
-    one.number == other.number
+fn same_number((a, _): &(MarkInfo, usize), (b, _): &(MarkInfo, usize)) -> bool {
+    a.number == b.number
 }
 
 /// Keeps one parse of each line: the one with a valid mark, or else the first. A line that a terminal has wrapped can
@@ -148,52 +148,54 @@ fn keep_one_parse(items: &[ParsedLine], placements: &mut [Placement]) {
 /// Places each unverified line after the same node's preceding line in the file. An unmarked START line, as written by
 /// older releases, begins a new process.
 fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_count: usize) {
-    let mut last: HashMap<NodeId, (usize, Position)> = HashMap::new();
-    let mut next = marked_count;
+    let mut last_by_node: HashMap<NodeId, (usize, Position)> = HashMap::new();
+    let mut next_process = marked_count;
     for (item, placement) in items.iter().zip(placements) {
         let file = item.place.file;
-        let before = last.get(&item.node).filter(|(known, at)| *known == file || at.process >= marked_count);
+        let prev = last_by_node
+            .get(&item.node)
+            .filter(|(prev_file, position)| *prev_file == file || position.process >= marked_count);
         let is_start =
             item.mark.is_none() && item.event.as_ref().is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
-        let at = match (*placement, before) {
+        let position = match (*placement, prev) {
             (Placement::Dropped, _) => continue,
-            (Placement::Placed(at), _) => at,
-            (Placement::Unverified, Some((_, at))) if !is_start => Position { is_guess: true, ..*at },
+            (Placement::Placed(position), _) => position,
+            (Placement::Unverified, Some((_, position))) if !is_start => Position { is_guess: true, ..*position },
             (Placement::Unverified, _) => {
-                next += 1;
-                Position { process: next - 1, number: 0, is_guess: true }
+                next_process += 1;
+                Position { process: next_process - 1, seq: 0, is_guess: true }
             }
         };
-        *placement = Placement::Placed(at);
-        last.insert(item.node, (file, at));
+        *placement = Placement::Placed(position);
+        last_by_node.insert(item.node, (file, position));
     }
 }
 
 /// Sorts the lines of one process, and records missing or damaged lines in `holes`.
-fn process(mut lines: Vec<(Position, ParsedLine)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
-    lines.sort_by_key(|(at, _)| *at);
+fn build_process(mut lines: Vec<(Position, ParsedLine)>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
+    lines.sort_by_key(|(position, _)| *position);
     let node = lines[0].1.node;
     let mut process = ProcessLines { node, is_marked, lines: Vec::with_capacity(lines.len()) };
     // The sequence number of the last verified line, and the number of unverified lines since then.
-    let (mut last_verified, mut unverified) = (0, 0);
+    let (mut last_seq, mut unverified_count) = (0, 0);
     let mut prev_unparsable = false;
-    let end = lines.len();
-    for (count, (at, ParsedLine { place, event, mark, .. })) in lines.into_iter().enumerate() {
-        let is_sure = !at.is_guess;
+    let line_count = lines.len();
+    for (i, (position, ParsedLine { place, event, mark, .. })) in lines.into_iter().enumerate() {
+        let is_sure = !position.is_guess;
         let mut after_hole = std::mem::take(&mut prev_unparsable);
         if is_sure {
-            after_hole = at.number != last_verified + 1;
-            if at.number > last_verified + 1 + unverified {
-                holes.push(Hole::Missing { node, first: last_verified + 1, last: at.number - 1, place });
+            after_hole = position.seq != last_seq + 1;
+            if position.seq > last_seq + 1 + unverified_count {
+                holes.push(Hole::Missing { node, first: last_seq + 1, last: position.seq - 1, place });
             }
-            (last_verified, unverified) = (at.number, 0);
-        } else if mark.is_none() && count + 1 == end && (is_marked || event.is_none()) {
+            (last_seq, unverified_count) = (position.seq, 0);
+        } else if mark.is_none() && i + 1 == line_count && (is_marked || event.is_none()) {
             // The last line is truncated: the process was killed or is still running.
             holes.push(Hole::CutOff { node, place });
             continue;
         } else if is_marked || event.is_none() {
             holes.push(Hole::Changed { node, place });
-            unverified += 1;
+            unverified_count += 1;
         } else if process.lines.is_empty() && !matches!(event, Some(Event { fact: Fact::Start { .. }, .. })) {
             holes.push(Hole::StartsLate { node, place });
             after_hole = true;

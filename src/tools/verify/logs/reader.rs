@@ -55,7 +55,7 @@ pub struct LogReader {
     items: Vec<ParsedLine>,
     pending: Option<PendingLine>,
     /// The width of the current file's longest line so far, as a guess at the terminal width.
-    widest: usize,
+    max_line_width: usize,
     /// The number of skipped lines that did not come from a node.
     skipped: usize,
     /// The number of skipped duplicates.
@@ -63,7 +63,7 @@ pub struct LogReader {
     /// The first place where lines without marks have lost their newlines and cannot be separated.
     run_on: Option<FilePlace>,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
-    seen: HashSet<u64>,
+    unmarked_hashes: HashSet<u64>,
 }
 
 impl LogReader {
@@ -75,12 +75,12 @@ impl LogReader {
     pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
         let io_error = |error| Unreadable::Io(name.to_owned(), error);
         self.files.push(name.to_owned());
-        self.widest = 0;
+        self.max_line_width = 0;
         let head = input.fill_buf().map_err(io_error)?;
         match encoding::detect(head) {
             FileKind::Utf8 => self.read_lines(name, input)?,
             FileKind::Utf16(order) => self.read_lines(name, BufReader::new(Utf8::new(input, order)))?,
-            FileKind::Other(what) => return Err(Unreadable::NoLog(name.to_owned(), what)),
+            FileKind::Other(description) => return Err(Unreadable::NoLog(name.to_owned(), description)),
         }
         Ok(())
     }
@@ -91,8 +91,8 @@ impl LogReader {
         let mut is_line_end = true;
         loop {
             let capacity = (MAX_LINE_BYTES - bytes.len()) as u64;
-            let read = (&mut input).take(capacity).read_until(b'\n', &mut bytes);
-            let at_eof = read.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
+            let result = (&mut input).take(capacity).read_until(b'\n', &mut bytes);
+            let at_eof = result.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
             if bytes.is_empty() {
                 self.abandon_pending();
                 return Ok(());
@@ -101,12 +101,12 @@ impl LogReader {
                 place = FilePlace { line: place.line + 1, part: 0, ..place };
             }
             is_line_end = at_eof || bytes.ends_with(b"\n");
-            let rest = self.split_at_marks(&mut place, &bytes);
-            if is_line_end || rest == 0 {
-                self.process_line(place, &bytes[rest..]);
+            let tail_start = self.split_at_marks(&mut place, &bytes);
+            if is_line_end || tail_start == 0 {
+                self.process_line(place, &bytes[tail_start..]);
                 bytes.clear();
             } else {
-                bytes.drain(..rest);
+                bytes.drain(..tail_start);
             }
             if self.items.len() > MAX_LINES {
                 return Err(Unreadable::TooLong);
@@ -117,15 +117,15 @@ impl LogReader {
     /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Processes all of
     /// these lines except the last, and returns the offset of the last.
     fn split_at_marks(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
-        let mut first = 0;
-        while let Some(end) = Mark::end(&bytes[first..]).map(|end| first + end)
+        let mut start = 0;
+        while let Some(end) = Mark::end(&bytes[start..]).map(|end| start + end)
             && !bytes[end..].trim_ascii().is_empty()
         {
-            self.process_line(*place, &bytes[first..end]);
+            self.process_line(*place, &bytes[start..end]);
             place.part += 1;
-            first = end;
+            start = end;
         }
-        first
+        start
     }
 
     /// Adds an already parsed line. `text` includes the mark, if there is one.
@@ -157,9 +157,9 @@ impl LogReader {
         // A killed node may leave a partial line without a newline, directly followed by its next START line.
         let start = find_embedded_start(&text);
         if start.is_some() || parse_line_head(&text).is_some() {
-            let (before, text) = text.split_at(start.unwrap_or(0));
+            let (truncated_line, text) = text.split_at(start.unwrap_or(0));
             self.abandon_pending();
-            self.parse_unmarked(place, before);
+            self.parse_unmarked(place, truncated_line);
             self.pending = Some(PendingLine { place, fragments: vec![(text.to_owned(), width)] });
             self.try_complete_pending();
         } else if let Some(pending) = self.pending.as_mut().filter(|_| width <= MAX_WIDTH) {
@@ -169,64 +169,64 @@ impl LogReader {
             self.abandon_pending();
             self.skipped += 1;
         }
-        self.widest = self.widest.max(width).min(MAX_WIDTH);
+        self.max_line_width = self.max_line_width.max(width).min(MAX_WIDTH);
     }
 
     /// Parses the pending line if it now ends with a mark.
     fn try_complete_pending(&mut self) {
-        let Some(PendingLine { place, fragments: pieces }) = &self.pending else { return };
+        let Some(PendingLine { place, fragments }) = &self.pending else { return };
         let place = *place;
         // The last fragment can complete a mark only if its last word contains `#`, or if it is a single word.
-        let last = pieces.last().map_or("", |(text, _)| text.trim_end());
+        let last = fragments.last().map_or("", |(text, _)| text.trim_end());
         let word = last.rsplit(char::is_whitespace).next().unwrap_or(last);
-        let may_end = word.contains('#') || word.len() == last.len();
-        let bytes: usize = pieces.iter().map(|(text, _)| text.len()).sum();
-        if pieces.len() > MAX_FRAGMENTS || bytes > MAX_LINE_BYTES {
+        let may_end_with_mark = word.contains('#') || word.len() == last.len();
+        let total_bytes: usize = fragments.iter().map(|(text, _)| text.len()).sum();
+        if fragments.len() > MAX_FRAGMENTS || total_bytes > MAX_LINE_BYTES {
             return self.abandon_pending();
         }
-        if !may_end {
+        if !may_end_with_mark {
             return;
         }
         // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
         // That width is unknown, so try several estimates.
-        let before = &pieces[..pieces.len() - 1];
-        let widest = before.iter().map(|(_, width)| *width).max().unwrap_or(0);
-        let mut texts: Vec<String> = Vec::new();
-        for width in [widest, widest + 1, self.widest] {
-            let text = join_fragments(pieces, width);
+        let leading = &fragments[..fragments.len() - 1];
+        let max_width = leading.iter().map(|(_, width)| *width).max().unwrap_or(0);
+        let mut candidates: Vec<String> = Vec::new();
+        for width in [max_width, max_width + 1, self.max_line_width] {
+            let text = join_fragments(fragments, width);
             for text in [normalize_punctuation(&text), Some(text)].into_iter().flatten() {
-                if Mark::split(&text).is_some() && !texts.contains(&text) {
-                    texts.push(text);
+                if Mark::split(&text).is_some() && !candidates.contains(&text) {
+                    candidates.push(text);
                 }
             }
-            if before.is_empty() {
+            if leading.is_empty() {
                 break;
             }
         }
-        if !texts.is_empty() {
+        if !candidates.is_empty() {
             self.pending = None;
-            texts.iter().for_each(|text| self.push_marked(place, text));
+            candidates.iter().for_each(|text| self.push_marked(place, text));
         }
     }
 
     fn push_marked(&mut self, place: FilePlace, text: &str) {
         let (Some(node), Some((text, mark))) = (parse_line_head(text), Mark::split(text)) else { return };
-        let marked = MarkInfo::new(text, mark);
+        let mark_info = MarkInfo::new(text, mark);
         match self.items.last_mut() {
             // This parse differs from the previous one only in spacing, which the mark does not cover. Keep whichever
             // is a valid event.
-            Some(last) if (last.place, last.mark) == (place, Some(marked)) => {
+            Some(last) if (last.place, last.mark) == (place, Some(mark_info)) => {
                 last.event = last.event.take().or_else(|| Event::read(text));
             }
-            _ => self.items.push(ParsedLine { place, node, event: Event::read(text), mark: Some(marked) }),
+            _ => self.items.push(ParsedLine { place, node, event: Event::read(text), mark: Some(mark_info) }),
         }
     }
 
     /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the rest.
     fn abandon_pending(&mut self) {
-        let Some(PendingLine { place, fragments: pieces }) = self.pending.take() else { return };
-        self.skipped += pieces.len() - 1;
-        self.parse_unmarked(place, &pieces[0].0);
+        let Some(PendingLine { place, fragments }) = self.pending.take() else { return };
+        self.skipped += fragments.len() - 1;
+        self.parse_unmarked(place, &fragments[0].0);
     }
 
     fn parse_unmarked(&mut self, place: FilePlace, text: &str) {
@@ -241,7 +241,7 @@ impl LogReader {
     fn push_unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, text: &str) {
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
-        if event.is_some() && !self.seen.insert(hasher.finish()) {
+        if event.is_some() && !self.unmarked_hashes.insert(hasher.finish()) {
             self.repeated += 1;
         } else {
             self.items.push(ParsedLine { place, node, event, mark: None });
@@ -252,9 +252,9 @@ impl LogReader {
 /// Joins the fragments, padding all but the last with spaces to `width`.
 fn join_fragments(fragments: &[(String, usize)], width: usize) -> String {
     let mut text = String::new();
-    for (number, (fragment, fragment_width)) in fragments.iter().enumerate() {
+    for (i, (fragment, fragment_width)) in fragments.iter().enumerate() {
         text.push_str(fragment);
-        let padding = if number + 1 < fragments.len() { width.saturating_sub(*fragment_width) } else { 0 };
+        let padding = if i + 1 < fragments.len() { width.saturating_sub(*fragment_width) } else { 0 };
         text.extend(std::iter::repeat_n(' ', padding.min(MAX_LINE_BYTES)));
     }
     text

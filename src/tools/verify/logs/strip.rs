@@ -22,25 +22,25 @@ pub fn strip(line: &str) -> Cow<'_, str> {
         true => Cow::Owned(without_colors(line)),
         false => Cow::Borrowed(line),
     };
-    let at = prefix_len(&line);
+    let start = prefix_len(&line);
     match line {
-        Cow::Borrowed(line) => Cow::Borrowed(&line[at..]),
-        Cow::Owned(line) => Cow::Owned(line[at..].to_owned()),
+        Cow::Borrowed(line) => Cow::Borrowed(&line[start..]),
+        Cow::Owned(line) => Cow::Owned(line[start..].to_owned()),
     }
 }
 
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
 /// `grep -n`, `ts` or quoting with `> `. Text inside a quoted string is never treated as the start of a line.
 fn prefix_len(line: &str) -> usize {
-    let is_digit = |at: usize| line.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
-    let is_line_start = |at: &usize| {
-        line.as_bytes().get(at + 2) == Some(&b':')
-            && is_digit(*at)
-            && !at.checked_sub(1).is_some_and(is_digit)
-            && line.get(*at..).is_some_and(|text| parse_line_head(text).is_some())
+    let is_digit = |offset: usize| line.as_bytes().get(offset).is_some_and(u8::is_ascii_digit);
+    let is_line_start = |offset: &usize| {
+        line.as_bytes().get(offset + 2) == Some(&b':')
+            && is_digit(*offset)
+            && !offset.checked_sub(1).is_some_and(is_digit)
+            && line.get(*offset..).is_some_and(|text| parse_line_head(text).is_some())
     };
-    let mut strings = Strings::default();
-    let is_unquoted = |at: &usize| *at == 0 || !strings.step(line.as_bytes()[at - 1]);
+    let mut quote_state = Strings::default();
+    let is_unquoted = |offset: &usize| *offset == 0 || !quote_state.step(line.as_bytes()[offset - 1]);
     (0..line.len()).filter(is_unquoted).find(is_line_start).unwrap_or(0)
 }
 
@@ -74,16 +74,17 @@ fn parse_docker_json(line: &str) -> Option<String> {
 /// Returns the offset of a START line that directly follows a truncated line in `text`. This happens if a node is
 /// killed in the middle of a line and then restarted.
 pub fn find_embedded_start(text: &str) -> Option<usize> {
-    let topic = text.rfind(" START ")?;
+    let type_offset = text.rfind(" START ")?;
     // The event type is the fifth column. Search backwards from it for the timestamp and node that begin the line.
-    let at = (1..topic).rev().take(60).find(|i| text.get(*i..).is_some_and(|text| parse_line_head(text).is_some()))?;
-    if let Some((start, mark)) = Mark::split(&text[at..]) {
-        return mark.is_start(start).then_some(at);
+    let offset =
+        (1..type_offset).rev().take(60).find(|i| text.get(*i..).is_some_and(|text| parse_line_head(text).is_some()))?;
+    if let Some((start, mark)) = Mark::split(&text[offset..]) {
+        return mark.is_start(start).then_some(offset);
     }
     // Older releases wrote no marks, so the START line might only be quoted inside another line. Assume that it is if
     // the whole text is a valid line, or if a quote character directly precedes it.
-    let is_start = Event::read(&text[at..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
-    (is_start && Event::read(text).is_none() && !text[..at].ends_with('"')).then_some(at)
+    let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
+    (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
 }
 
 /// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`.

@@ -22,7 +22,7 @@ fn read(files: &[&str]) -> Logs {
 }
 
 /// Appends marks to `lines` as if one process had printed them.
-fn marked(lines: &[&str]) -> Vec<String> {
+fn with_marks(lines: &[&str]) -> Vec<String> {
     let mut marker = Marker::default();
     lines.iter().map(|line| format!("{line} {}", marker.next(line))).collect()
 }
@@ -47,29 +47,30 @@ fn other_output_is_skipped() {
 /// A line truncated at any position is never misparsed, and all other lines are still read.
 #[test]
 fn lines_truncated_by_a_kill() {
-    let first =
-        marked(&[START, HEARTBEAT, "12:00:09.000 node_1 t1  FOLLOWER  COMMIT     2@1 \"12:00:00.000 node_1 t0\""]);
-    let restart = marked(&[&START
+    let first_run =
+        with_marks(&[START, HEARTBEAT, "12:00:09.000 node_1 t1  FOLLOWER  COMMIT     2@1 \"12:00:00.000 node_1 t0\""]);
+    let second_run = with_marks(&[&START
         .replace("12:00:00.000", "12:00:10.000")
         .replace(", new disk", ", log through 2@1 sum=00000001, disk")]);
-    for cut in (1..first[2].len()).filter(|cut| first[2].is_char_boundary(*cut)) {
-        for end in ["", "\n"] {
-            let text = format!("{}\n{}\n{}{end}{}\n", first[0], first[1], &first[2][..cut], restart[0]);
+    for cut in (1..first_run[2].len()).filter(|cut| first_run[2].is_char_boundary(*cut)) {
+        for separator in ["", "\n"] {
+            let text =
+                format!("{}\n{}\n{}{separator}{}\n", first_run[0], first_run[1], &first_run[2][..cut], second_run[0]);
             let logs = read(&[&text]);
-            let holes = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
-            assert!(holes && logs.lines.len() == 3, "{text}{:?}", logs.holes);
+            let only_truncated = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
+            assert!(only_truncated && logs.lines.len() == 3, "{text}{:?}", logs.holes);
         }
     }
-    let logs = read(&[&format!("{}\n{}", first[0], &first[1][..50])]);
+    let logs = read(&[&format!("{}\n{}", first_run[0], &first_run[1][..50])]);
     assert!(matches!(logs.holes[..], [Hole::CutOff { place: FilePlace { line: 2, .. }, .. }]), "{:?}", logs.holes);
 }
 
 #[test]
 fn quoted_start_line_is_ignored() {
-    let quoting = format!("12:00:01.000 node_1 t1  LEADER    APPEND     2@1 \"{START}\" from client");
-    let client = format!("12:00:02.000 node_1 t1  LEADER    CLIENT     not understood: \"{START}");
-    let lines = [START, &quoting, &client];
-    assert_eq!(events(&read(&[&(marked(&lines).join("\n") + "\nok 3@1 \"" + START)])), lines);
+    let append_line = format!("12:00:01.000 node_1 t1  LEADER    APPEND     2@1 \"{START}\" from client");
+    let client_line = format!("12:00:02.000 node_1 t1  LEADER    CLIENT     not understood: \"{START}");
+    let lines = [START, &append_line, &client_line];
+    assert_eq!(events(&read(&[&(with_marks(&lines).join("\n") + "\nok 3@1 \"" + START)])), lines);
     assert_eq!(events(&read(&[&lines.join("\n")])), lines);
 }
 
@@ -77,13 +78,13 @@ fn quoted_start_line_is_ignored() {
 #[test]
 fn altered_lines_prove_no_violation() {
     let vote = |to: u64| format!("12:00:01.000 node_1 t1  FOLLOWER  VOTE       granted to node_{to}");
-    let lines = marked(&[START, &vote(2), &vote(2), HEARTBEAT]);
+    let lines = with_marks(&[START, &vote(2), &vote(2), HEARTBEAT]);
     let verdict =
         |text: &str| judge(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote);
-    let changed = lines.join("\n").replacen("to node_2", "to node_3", 1);
-    assert!(matches!(verdict(&changed), Some(Verdict::Unjudged(_))));
-    assert!(matches!(read(&[&changed]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
-    let double_vote = marked(&[START, &vote(2), &vote(3)]).join("\n");
+    let altered_text = lines.join("\n").replacen("to node_2", "to node_3", 1);
+    assert!(matches!(verdict(&altered_text), Some(Verdict::Unjudged(_))));
+    assert!(matches!(read(&[&altered_text]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
+    let double_vote = with_marks(&[START, &vote(2), &vote(3)]).join("\n");
     assert!(matches!(verdict(&double_vote), Some(Verdict::Broken(_))));
     let unmarked = format!("{START}\n{}\n{}", vote(2), vote(3));
     assert!(matches!(verdict(&unmarked), Some(Verdict::Unjudged(_))));
@@ -92,8 +93,8 @@ fn altered_lines_prove_no_violation() {
 /// Large numbers in a line cause no large allocations, and the run time is linear in the number of lines.
 #[test]
 fn memory_is_bounded_and_time_is_linear() {
-    let huge = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
-    assert!(judge(&read(&[huge])).holds());
+    let huge_commit = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
+    assert!(judge(&read(&[huge_commit])).holds());
     takes_linear_time(|size| {
         let count = 200 * size as u64;
         let mut lines = vec![START.to_owned()];
@@ -104,7 +105,7 @@ fn memory_is_bounded_and_time_is_linear() {
             )
         };
         lines.extend((1..count).map(line));
-        let text = marked(&lines.iter().map(String::as_str).collect::<Vec<_>>()).join("\n");
+        let text = with_marks(&lines.iter().map(String::as_str).collect::<Vec<_>>()).join("\n");
         let started = work_time();
         assert!(judge(&read(&[&text])).holds());
         work_time() - started
@@ -114,13 +115,13 @@ fn memory_is_bounded_and_time_is_linear() {
 #[test]
 fn malformed_input_does_not_panic() {
     let mut random = crate::text::random::Random::from_seed(1);
-    let start = &marked(&[START])[0];
-    let seeds =
+    let start = &with_marks(&[START])[0];
+    let samples =
         [START, start, HEARTBEAT, "12:00:09.000 node_1 t1  LEADER    COMMIT     9@1 \"a\"", "\x1b[3", "node_1 | "];
     for _ in 0..300 {
         let mut text = Vec::new();
         for _ in 0..random.below(20) {
-            let mut line: Vec<u8> = seeds[random.below(seeds.len() as u64) as usize].into();
+            let mut line: Vec<u8> = samples[random.below(samples.len() as u64) as usize].into();
             corrupt(&mut line, &mut random);
             line.truncate(random.below(200) as usize);
             text.extend(line);
@@ -135,7 +136,7 @@ fn malformed_input_does_not_panic() {
 /// disk ID is the one that node_1 was connected to.
 #[test]
 fn node_with_new_disk_is_a_different_candidate() {
-    let voter = marked(&[
+    let voter = with_marks(&[
         START,
         "12:00:00.010 node_1 t0  FOLLOWER  PEER       node_2 connected: node_2:1234, disk 00000000000000a2",
         "12:00:07.000 node_1 t1  FOLLOWER  TERM       t0 -> t1: node_3 is at t1",
@@ -145,13 +146,13 @@ fn node_with_new_disk_is_a_different_candidate() {
         "12:00:17.000 node_1 t2  FOLLOWER  VOTE       granted to node_2",
     ]);
     for (disk, expect_violation) in [("00000000000000b2", false), ("00000000000000a2", true)] {
-        let candidate = marked(&[
+        let candidate = with_marks(&[
             &format!("12:01:00.000 node_2 t0  FOLLOWER  START      node_2 of 3, settings, new disk {disk}"),
             "12:01:08.000 node_2 t2  CANDIDATE STATE      follower -> candidate: no heartbeat for 8.000 s",
             "12:01:08.000 node_2 t2  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3",
         ]);
         let verdicts = judge(&read(&[&voter.join("\n"), &candidate.join("\n")])).verdicts;
-        let broken = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
-        assert_eq!(broken, expect_violation, "disk {disk}: {verdicts:?}");
+        let is_violated = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
+        assert_eq!(is_violated, expect_violation, "disk {disk}: {verdicts:?}");
     }
 }
