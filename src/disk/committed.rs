@@ -59,8 +59,8 @@ fn read(file: &File) -> Option<LogEnd> {
     let mut text = String::new();
     file.take(MAX_BYTES).read_to_string(&mut text).ok()?;
     let mut tokens = Tokens::new(text.split_once('\n')?.0);
-    let end = LogEnd { last: tokens.value("the entry").ok()?, sum: tokens.value("the checksum").ok()? };
-    tokens.end().is_ok().then_some(end)
+    let commit = LogEnd { last: tokens.value("the entry").ok()?, sum: tokens.value("the checksum").ok()? };
+    tokens.end().is_ok().then_some(commit)
 }
 
 #[cfg(test)]
@@ -77,11 +77,11 @@ mod tests {
         fs::create_dir_all(&dir.0).expect("a directory");
         let (mut file, saved) = CommitFile::open(&dir.0);
         assert_eq!(saved, None);
-        for end in
+        for commit in
             [(12345, 1), (5, 2)].map(|(index, term)| LogEnd { last: EntryId::new(index, term), sum: 0x8f91_2eb4 })
         {
-            file.write(end);
-            assert_eq!(CommitFile::open(&dir.0).1, Some(end));
+            file.write(commit);
+            assert_eq!(CommitFile::open(&dir.0).1, Some(commit));
         }
         for invalid in ["", "\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
             fs::write(dir.0.join(FILE_NAME), invalid).expect("a file");

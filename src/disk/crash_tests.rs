@@ -44,8 +44,8 @@ fn partial_deletions(files: &Files, garbage: &[&str]) -> Vec<Files> {
     let subsets = 0..1_u32 << garbage.len();
     let remaining_files = |subset: u32| {
         let mut files = files.clone();
-        for (at, name) in garbage.iter().enumerate().filter(|(at, _)| subset & (1 << at) != 0) {
-            assert!(files.remove(*name).is_some(), "{at}: {name}");
+        for (bit, name) in garbage.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0) {
+            assert!(files.remove(*name).is_some(), "{bit}: {name}");
         }
         files
     };
@@ -86,10 +86,7 @@ fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) 
         assert!(!name.ends_with(".tmp"), "{crash_point}: {name} is left");
     }
     for name in files.keys().filter(|name| !remaining.contains_key(*name)) {
-        assert!(
-            notes.iter().any(|note| note.contains(name)),
-            "{crash_point}: {name} is removed without a line: {notes:?}"
-        );
+        assert!(notes.iter().any(|note| note.contains(name)), "{crash_point}: {name} was removed silently: {notes:?}");
     }
     let reopened = open(&dir.0, NODE, CLUSTER_SIZE).unwrap_or_else(|error| panic!("{crash_point}, again: {error}"));
     history.assert_recovered(&reopened, base);
@@ -148,32 +145,32 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
         let before = files(&dir.0);
         let made = history.rotate(&mut wal, 8).unwrap().make().unwrap();
         let after = files(&dir.0);
-        let (opening, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
+        let (new_wal, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
 
         // A crash while the new file is written.
-        for (at, state) in torn_writes(opening).iter().enumerate() {
-            let crash_point = format!("seal, {at}: {} of {} bytes", state.len(), opening.len());
-            let crashed_files = with_file(&before, "wal.3", state);
+        for (i, variant) in torn_writes(new_wal).iter().enumerate() {
+            let crash_point = format!("rotate, {i}: {} of {} bytes", variant.len(), new_wal.len());
+            let crashed_files = with_file(&before, "wal.3", variant);
             let discard = assert_recovers(&crashed_files, &history, base, &crash_point);
-            assert_eq!(discard == [3], state != opening, "{crash_point}");
-            if at % 97 == 0 || state == opening {
+            assert_eq!(discard == [3], variant != new_wal, "{crash_point}");
+            if i % 97 == 0 || variant == new_wal {
                 let notes = assert_boots(&crashed_files, &history, base, &crash_point);
                 let is_reported = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
-                assert_eq!((is_reported, notes.len()), (state != opening, discard.len()), "{crash_point}: {notes:?}");
+                assert_eq!((is_reported, notes.len()), (variant != new_wal, discard.len()), "{crash_point}: {notes:?}");
             }
         }
         // A crash while the snapshot is written.
-        let sealed = with_file(&before, "wal.3", opening);
+        let rotated = with_file(&before, "wal.3", new_wal);
         for len in [0, 1, snapshot.len() / 2, snapshot.len()] {
-            assert_boots(&with_file(&sealed, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
+            assert_boots(&with_file(&rotated, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
         }
         // A crash after the rename, while the old files are deleted.
         wal.publish(made).unwrap().unwrap();
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
-        for state in partial_deletions(&with_file(&sealed, "snapshot.3", snapshot), garbage) {
-            let crash_point = format!("publish: {:?}", state.keys());
-            assert_recovers(&state, &history, 8, &crash_point);
-            assert_boots(&state, &history, 8, &crash_point);
+        for variant in partial_deletions(&with_file(&rotated, "snapshot.3", snapshot), garbage) {
+            let crash_point = format!("publish: {:?}", variant.keys());
+            assert_recovers(&variant, &history, 8, &crash_point);
+            assert_boots(&variant, &history, 8, &crash_point);
         }
     }
 }
@@ -182,14 +179,14 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
 fn interrupted_snapshot_is_still_due_after_restart() {
     let dir = TempDir::new();
     let (wal, history, _) = rotated_log(&dir, true);
-    let grown = wal.grown_bytes();
+    let growth = wal.grown_bytes();
     drop(wal);
     let mut wal = dir.open().unwrap().wal;
-    assert_eq!(wal.grown_bytes(), grown, "all sealed files have their snapshot");
+    assert_eq!(wal.grown_bytes(), growth, "all sealed files have their snapshot");
     drop(history.rotate(&mut wal, 8).unwrap());
     assert_eq!(wal.grown_bytes(), 0);
     drop(wal);
-    assert!(dir.open().unwrap().wal.grown_bytes() > grown);
+    assert!(dir.open().unwrap().wal.grown_bytes() > growth);
 }
 
 /// A node that is killed between `rotate` and `publish` may not know after its restart that the base of its last file
@@ -213,7 +210,7 @@ fn rotation_after_restart_may_use_an_earlier_base() {
 
         let after = files(&dir.0);
         for state in torn_writes(&after["wal.4"]) {
-            assert_recovers(&with_file(&before, "wal.4", &state), &history, 3, "seal");
+            assert_recovers(&with_file(&before, "wal.4", &state), &history, 3, "rotate");
         }
         assert_boots(&with_file(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
         wal.publish(made).unwrap().unwrap();
@@ -241,8 +238,8 @@ fn recovers_from_any_crash_during_install() {
         assert_eq!(stored.store().identity(), new.store(10).identity());
         let (file, store) = wal.install(&new.opening(10), stored).unwrap();
         assert_eq!((file.meta(), store), (meta, new.store(10)));
-        let opening = read_trimmed(&wal.active.path);
-        assert_eq!(wal.log_bytes(), opening.len() as u64);
+        let new_wal = read_trimmed(&wal.active.path);
+        assert_eq!(wal.log_bytes(), new_wal.len() as u64);
 
         // A crash while the snapshot is received.
         for chunk in chunks(meta, &text, 100) {
@@ -255,16 +252,16 @@ fn recovers_from_any_crash_during_install() {
         }
         // A crash while the new file is written, or before the snapshot is renamed.
         let received = with_file(&before, "received.1.tmp", text.as_bytes());
-        for (at, state) in torn_writes(&opening).iter().enumerate() {
-            let crash_point = format!("install, {at}: {} of {} bytes", state.len(), opening.len());
+        for (i, state) in torn_writes(&new_wal).iter().enumerate() {
+            let crash_point = format!("install, {i}: {} of {} bytes", state.len(), new_wal.len());
             let crashed_files = with_file(&received, "wal.3", state);
             assert_eq!(assert_recovers(&crashed_files, &old, base, &crash_point), [3], "{crash_point}");
-            if at % 97 == 0 || *state == opening {
+            if i % 97 == 0 || *state == new_wal {
                 assert_boots(&crashed_files, &old, base, &crash_point);
             }
         }
         // A crash after the rename, while the old files are deleted.
-        let installed = with_file(&with_file(&before, "wal.3", &opening), "snapshot.3", text.as_bytes());
+        let installed = with_file(&with_file(&before, "wal.3", &new_wal), "snapshot.3", text.as_bytes());
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
         for state in partial_deletions(&installed, garbage) {
             let crash_point = format!("installed: {:?}", state.keys());
@@ -283,20 +280,20 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let (meta, text) = history.snapshot(6);
     let stored = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
     wal.install(&history.opening(6), stored).unwrap();
-    let opening = read_trimmed(&wal.active.path);
-    for state in torn_writes(&opening) {
-        let kept = state == opening;
+    let new_wal = read_trimmed(&wal.active.path);
+    for state in torn_writes(&new_wal) {
+        let is_complete = state == new_wal;
         let state = with_file(&before, "wal.2", &state);
-        assert_eq!(assert_recovers(&state, &history, 0, "install").is_empty(), kept);
+        assert_eq!(assert_recovers(&state, &history, 0, "install").is_empty(), is_complete);
     }
     assert_boots(
-        &with_file(&with_file(&before, "wal.2", &opening), "received.1.tmp", text.as_bytes()),
+        &with_file(&with_file(&before, "wal.2", &new_wal), "received.1.tmp", text.as_bytes()),
         &history,
         0,
         "install",
     );
     assert_boots(
-        &with_file(&with_file(&before, "wal.2", &opening), "snapshot.2", text.as_bytes()),
+        &with_file(&with_file(&before, "wal.2", &new_wal), "snapshot.2", text.as_bytes()),
         &history,
         6,
         "installed",
@@ -308,9 +305,9 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     let mut history = History::default();
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
     history.apply(&batch);
-    let first = encode_log(&OWNER, std::slice::from_ref(&batch)).0;
+    let wal1 = encode_log(&OWNER, std::slice::from_ref(&batch)).0;
     let opening = history.opening(2);
-    let second = encode_log(&OWNER, std::slice::from_ref(&opening)).0;
+    let wal2 = encode_log(&OWNER, std::slice::from_ref(&opening)).0;
     let (meta, _) = history.snapshot(2);
     let assert_rejected =
         |snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])], file_number: u64, expected: &str| {
@@ -321,27 +318,27 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
             );
         };
     // Valid directories.
-    recover(&[], &[(1, &first)]).unwrap();
-    recover(&[], &[(1, &first), (2, &second)]).unwrap();
-    recover(&[(2, meta)], &[(2, &second)]).unwrap();
-    assert_eq!(recover(&[(2, meta)], &[(2, &second), (1, b"rubbish")]).unwrap().discard, [1]);
+    recover(&[], &[(1, &wal1)]).unwrap();
+    recover(&[], &[(1, &wal1), (2, &wal2)]).unwrap();
+    recover(&[(2, meta)], &[(2, &wal2)]).unwrap();
+    assert_eq!(recover(&[(2, meta)], &[(2, &wal2), (1, b"rubbish")]).unwrap().discard, [1]);
     assert_eq!(recover(&[], &[]).unwrap().active, 1);
 
     // Missing files.
-    assert_rejected(&[], &[(2, &second)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
-    assert_rejected(&[(2, meta)], &[(1, &first)], 2, "the file is missing, but snapshot.2 exists");
+    assert_rejected(&[], &[(2, &wal2)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
+    assert_rejected(&[(2, meta)], &[(1, &wal1)], 2, "the file is missing, but snapshot.2 exists");
     assert_rejected(&[(2, meta)], &[], 2, "the file is missing, but snapshot.2 exists");
-    assert_rejected(&[], &[(1, &first), (3, &second)], 2, "the file is missing, but wal.3 exists");
+    assert_rejected(&[], &[(1, &wal1), (3, &wal2)], 2, "the file is missing, but wal.3 exists");
     // A torn write in a file that is not the last, or whose snapshot exists.
-    assert_rejected(&[], &[(1, &first[..first.len() - 1]), (2, &second)], 1, "because wal.2 exists");
-    assert_rejected(&[], &[(1, b""), (2, &second)], 1, "the first records are missing");
-    let torn = &second[..second.len() - 1];
-    assert_rejected(&[], &[(1, &first), (2, torn), (3, &second)], 2, "because wal.3 exists");
-    assert_rejected(&[(2, meta)], &[(2, torn)], 2, "because snapshot.2 exists");
+    assert_rejected(&[], &[(1, &wal1[..wal1.len() - 1]), (2, &wal2)], 1, "because wal.2 exists");
+    assert_rejected(&[], &[(1, b""), (2, &wal2)], 1, "the first records are missing");
+    let torn_wal = &wal2[..wal2.len() - 1];
+    assert_rejected(&[], &[(1, &wal1), (2, torn_wal), (3, &wal2)], 2, "because wal.3 exists");
+    assert_rejected(&[(2, meta)], &[(2, torn_wal)], 2, "because snapshot.2 exists");
     assert_rejected(&[(2, meta)], &[(2, b"")], 2, "the first records are missing");
     // A file of another node or of another disk.
     let other = encode_log(&Owner { disk: DiskId(1), ..OWNER }, std::slice::from_ref(&opening)).0;
-    assert_rejected(&[], &[(1, &first), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
+    assert_rejected(&[], &[(1, &wal1), (2, &other)], 2, "the file belongs to node_1 of 3 with disk 0000000000000001");
     // Base records that are misplaced, or contradict the preceding log.
     let edited_log = |change: &dyn Fn(&mut Vec<Record>)| {
         let mut opening = opening.clone();
@@ -350,26 +347,26 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     };
     let id = meta.last;
     let bad_checksum = edited_log(&|records| records[0] = Record::Base { id, sum: meta.sum ^ 1 });
-    assert_rejected(&[], &[(1, &first), (2, &bad_checksum)], 2, "has checksum");
+    assert_rejected(&[], &[(1, &wal1), (2, &bad_checksum)], 2, "has checksum");
     assert_rejected(&[(2, meta)], &[(2, &bad_checksum)], 2, "the snapshot has checksum");
     let earlier = SnapshotMeta { last: history.0.entry(1).unwrap().id, ..meta };
-    assert_rejected(&[(2, earlier)], &[(2, &second)], 2, "but the snapshot ends at 1@1");
+    assert_rejected(&[(2, earlier)], &[(2, &wal2)], 2, "but the snapshot ends at 1@1");
     assert_rejected(
         &[],
-        &[(1, &first), (2, &edited_log(&|records| drop(records.remove(0))))],
+        &[(1, &wal1), (2, &edited_log(&|records| drop(records.remove(0))))],
         2,
         "must start with a base record",
     );
-    let twice = edited_log(&|records| records.push(records[0].clone()));
-    assert_rejected(&[], &[(1, &first), (2, &twice)], 2, "only allowed at the start of a file");
-    assert_rejected(&[], &[(1, &second)], 1, "only allowed at the start of a file");
+    let two_bases = edited_log(&|records| records.push(records[0].clone()));
+    assert_rejected(&[], &[(1, &wal1), (2, &two_bases)], 2, "only allowed at the start of a file");
+    assert_rejected(&[], &[(1, &wal2)], 1, "only allowed at the start of a file");
     // An interrupted install is discarded, unless more was written after it.
     let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
     let missing_base = encode_log(&OWNER, &[vec![unknown_base.clone(), vote(1, 1)]]).0;
-    assert_eq!(recover(&[], &[(1, &first), (2, &missing_base)]).unwrap().discard, [2]);
-    let more = encode_log(&OWNER, &[vec![unknown_base, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
-    assert_rejected(&[], &[(1, &first), (2, &more)], 2, "the snapshot of its base record is missing");
-    assert_rejected(&[], &[(1, &first), (2, &missing_base), (3, &second)], 2, "because wal.3 exists");
+    assert_eq!(recover(&[], &[(1, &wal1), (2, &missing_base)]).unwrap().discard, [2]);
+    let continued = encode_log(&OWNER, &[vec![unknown_base, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
+    assert_rejected(&[], &[(1, &wal1), (2, &continued)], 2, "the snapshot of its base record is missing");
+    assert_rejected(&[], &[(1, &wal1), (2, &missing_base), (3, &wal2)], 2, "because wal.3 exists");
 }
 
 #[test]
@@ -377,39 +374,39 @@ fn flipped_bit_in_a_later_file_is_detected() {
     let mut history = History::default();
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
     history.apply(&batch);
-    let first = encode_log(&OWNER, &[batch]).0;
-    let opening = encode_log(&OWNER, &[history.opening(1)]).0;
+    let wal1 = encode_log(&OWNER, &[batch]).0;
+    let new_wal = encode_log(&OWNER, &[history.opening(1)]).0;
     let before = history.0.clone();
     history.apply(&[entry(3, 1, "three")]);
-    let second = encode_log(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
+    let wal2 = encode_log(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
     let (meta, _) = history.snapshot(1);
     let compacted = |mut log: Persistent| {
         log.compact(meta.last, meta.sum);
         log
     };
-    for at in 0..second.len() {
-        let mut damaged = second.clone();
-        damaged[at] ^= 1 << (at % 8);
+    for i in 0..wal2.len() {
+        let mut damaged = wal2.clone();
+        damaged[i] ^= 1 << (i % 8);
         // In the last batch, corruption is indistinguishable from a torn write.
-        match recover(&[], &[(1, &first), (2, &damaged)]) {
-            Ok(recovered) => assert!(at >= opening.len() && recovered.log.persistent == before, "byte {at}"),
-            Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
+        match recover(&[], &[(1, &wal1), (2, &damaged)]) {
+            Ok(recovered) => assert!(i >= new_wal.len() && recovered.log.persistent == before, "byte {i}"),
+            Err(corruption) => assert!(i < new_wal.len() && corruption.file == 2, "byte {i}: {corruption}"),
         }
         match recover(&[(2, meta)], &[(2, &damaged)]) {
             Ok(recovered) => {
-                assert!(at >= opening.len() && recovered.log.persistent == compacted(before.clone()), "byte {at}")
+                assert!(i >= new_wal.len() && recovered.log.persistent == compacted(before.clone()), "byte {i}")
             }
-            Err(corruption) => assert!(at < opening.len() && corruption.file == 2, "byte {at}: {corruption}"),
+            Err(corruption) => assert!(i < new_wal.len() && corruption.file == 2, "byte {i}: {corruption}"),
         }
     }
     // If nothing follows a corrupt opening batch, it counts as a torn write. If the file's snapshot exists, however,
     // the batch must have been synced, so recovery fails.
-    for at in 0..opening.len() {
-        let mut damaged = opening.clone();
-        damaged[at] ^= 1 << (at % 8);
-        let recovered = recover(&[], &[(1, &first), (2, &damaged)]).unwrap();
-        assert_eq!((recovered.discard, recovered.log.persistent), (vec![2], before.clone()), "byte {at}");
-        assert_eq!(recover(&[(2, meta)], &[(2, &damaged)]).unwrap_err().file, 2, "byte {at}");
+    for i in 0..new_wal.len() {
+        let mut damaged = new_wal.clone();
+        damaged[i] ^= 1 << (i % 8);
+        let recovered = recover(&[], &[(1, &wal1), (2, &damaged)]).unwrap();
+        assert_eq!((recovered.discard, recovered.log.persistent), (vec![2], before.clone()), "byte {i}");
+        assert_eq!(recover(&[(2, meta)], &[(2, &damaged)]).unwrap_err().file, 2, "byte {i}");
     }
 }
 
@@ -419,20 +416,20 @@ fn corrupt_snapshot_is_rejected_unchanged() {
     let (wal, _, _) = rotated_log(&dir, true);
     drop(wal);
     let path = dir.0.join("snapshot.2");
-    let good = read_trimmed(&path);
-    for at in 0..=good.len() {
-        let mut damaged = good.clone();
-        match damaged.get_mut(at) {
-            Some(byte) => *byte ^= 1 << (at % 7),
+    let original = read_trimmed(&path);
+    for offset in 0..=original.len() {
+        let mut damaged = original.clone();
+        match damaged.get_mut(offset) {
+            Some(byte) => *byte ^= 1 << (offset % 7),
             None => drop(damaged.pop()),
         }
         fs::write(&path, &damaged).unwrap();
         let error = dir.open().unwrap_err().to_string();
-        assert!(error.contains("snapshot.2: ") && error.contains("line "), "byte {at}: {error}");
-        assert!(error.contains("move the directory away"), "byte {at}: {error}");
+        assert!(error.contains("snapshot.2: ") && error.contains("line "), "byte {offset}: {error}");
+        assert!(error.contains("move the directory away"), "byte {offset}: {error}");
         assert_eq!(fs::read(&path).unwrap(), damaged);
     }
-    fs::write(&path, &good).unwrap();
+    fs::write(&path, &original).unwrap();
     fs::write(dir.0.join("snapshot.1.tmp"), "x").unwrap();
     fs::write(dir.0.join("mine.tmp"), "x").unwrap();
     dir.open().unwrap();

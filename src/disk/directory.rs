@@ -70,13 +70,13 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
     read().context("read the log", path)
 }
 
-/// Removes the log files and snapshots numbered below `snapshot_number`. Errors are ignored: a leftover file only
+/// Removes the log files and snapshots numbered below `snapshot`. Errors are ignored: a leftover file only
 /// wastes space until the next startup removes it.
 pub(super) fn prune(dir: &Path, snapshot: u64) {
     let Ok(files) = Files::try_list(dir) else { return };
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
-    let old = files.snapshots.iter().filter(|number| **number < snapshot);
-    for path in wals.chain(old.map(|number| dir.join(snapshot_name(*number)))) {
+    let snapshots = files.snapshots.iter().filter(|number| **number < snapshot);
+    for path in wals.chain(snapshots.map(|number| dir.join(snapshot_name(*number)))) {
         let _ = fs::remove_file(path);
     }
 }

@@ -60,12 +60,12 @@ pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
 }
 
 impl DiskError {
-    pub(super) fn corrupt_snapshot(path: &Path, what: &str) -> DiskError {
-        DiskError::new(path, format!("invalid snapshot: {what}"), HELP_DATA_LOST)
+    pub(super) fn corrupt_snapshot(path: &Path, reason: &str) -> DiskError {
+        DiskError::new(path, format!("invalid snapshot: {reason}"), HELP_DATA_LOST)
     }
 
-    pub(super) fn new(path: &Path, what: impl Into<String>, help: impl Into<String>) -> DiskError {
-        DiskError { path: path.to_owned(), what: what.into(), help: help.into(), no_room: false }
+    pub(super) fn new(path: &Path, message: impl Into<String>, help: impl Into<String>) -> DiskError {
+        DiskError { path: path.to_owned(), what: message.into(), help: help.into(), no_room: false }
     }
 
     /// Wraps an I/O error in the message "cannot `action`", with advice that depends on the error's kind.

@@ -112,7 +112,7 @@ impl Published {
     pub(super) fn unwrap(self) -> Arc<SnapshotFile> {
         match self {
             Published::InPlace(file) => file,
-            Published::Outdated(made) => panic!("a newer one replaced {made:?}"),
+            Published::Outdated(made) => panic!("outdated: {made:?}"),
         }
     }
 }
@@ -151,13 +151,13 @@ pub(super) fn wait_for_files(dir: &Path, expected: &[&str]) {
     }
 }
 
-pub(super) fn chunks(meta: SnapshotMeta, text: &str, bytes: usize) -> Vec<StoreChunk> {
+pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<StoreChunk> {
     let mut chunks = Vec::new();
-    let mut at = 0;
-    while at < text.len() {
-        let end = text.floor_char_boundary((at + bytes).min(text.len()));
-        chunks.push(StoreChunk { meta, offset: at as u64, data: text[at..end].into() });
-        at = end;
+    let mut start = 0;
+    while start < text.len() {
+        let end = text.floor_char_boundary((start + max_bytes).min(text.len()));
+        chunks.push(StoreChunk { meta, offset: start as u64, data: text[start..end].into() });
+        start = end;
     }
     chunks
 }
@@ -171,21 +171,21 @@ pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, Stri
             Received::Broken(reason) => panic!("{reason}"),
         }
     }
-    panic!("not whole at its end")
+    panic!("incomplete after the last chunk")
 }
 
 #[test]
 fn rotate_and_publish_snapshot() {
     let dir = TempDir::new();
     let (mut wal, mut history) = sample_log(&dir);
-    let (before, syncs) = (wal.log_bytes(), wal.syncs());
-    let sealed = history.rotate(&mut wal, 5).unwrap();
+    let (wal1_len, syncs) = (wal.log_bytes(), wal.syncs());
+    let job = history.rotate(&mut wal, 5).unwrap();
     assert_eq!((wal.syncs(), wal.active.last_batch), (syncs + 1, 2));
-    let second = read_trimmed(&wal.active.path).len() as u64;
-    assert_eq!(wal.log_bytes(), before + second, "no snapshot covers the first file yet");
+    let wal2_len = read_trimmed(&wal.active.path).len() as u64;
+    assert_eq!(wal.log_bytes(), wal1_len + wal2_len, "no snapshot covers the first file yet");
     history.append(&mut wal, &[entry(8, 3, "eight")]);
 
-    let made = sealed.make().unwrap();
+    let made = job.make().unwrap();
     let (meta, text) = history.snapshot(5);
     assert_eq!(made.meta(), meta);
     assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2", "snapshot.2.tmp"]));
@@ -227,16 +227,16 @@ fn name_set(names: &[&str]) -> BTreeSet<String> {
 fn publish_returns_an_outdated_snapshot() {
     let dir = TempDir::new();
     let (mut wal, mut history) = sample_log(&dir);
-    let sealed = history.rotate(&mut wal, 3).unwrap();
+    let job = history.rotate(&mut wal, 3).unwrap();
     history.apply(&[entry(8, 3, "eight")]);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(8));
     wal.install(&history.opening(8), stored).unwrap();
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
-    let made = sealed.make().unwrap();
+    let made = job.make().unwrap();
     assert_eq!(made.meta().last.index, 3);
     // The caller gets the outdated snapshot back, so that it can delete it on a background thread.
-    let Published::Outdated(outdated) = wal.publish(made).unwrap() else { panic!("a newer one is there") };
+    let Published::Outdated(outdated) = wal.publish(made).unwrap() else { panic!("expected Outdated") };
     assert_eq!(names(&dir.0), name_set(&["wal.3", "snapshot.3", "snapshot.2.tmp"]));
     drop(outdated);
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
@@ -271,12 +271,12 @@ fn invalid_chunk_or_snapshot_aborts_the_transfer() {
     let (other, _) = history.snapshot(6);
     let mut receiver = Receiver::new(&dir.0);
     let mut assert_aborted = |chunks: &[(SnapshotMeta, usize, &str)], reason: &str| {
-        for (at, (meta, offset, data)) in chunks.iter().enumerate() {
+        for (i, (meta, offset, data)) in chunks.iter().enumerate() {
             let chunk = StoreChunk { meta: *meta, offset: *offset as u64, data: (*data).into() };
             match receiver.store(&chunk).unwrap() {
-                Received::Through(_) => assert!(at + 1 < chunks.len(), "{reason}"),
-                Received::Broken(found) => assert!(at + 1 == chunks.len() && found.contains(reason), "{found}"),
-                Received::Whole(_) => panic!("{reason}: taken as whole"),
+                Received::Through(_) => assert!(i + 1 < chunks.len(), "{reason}"),
+                Received::Broken(error) => assert!(i + 1 == chunks.len() && error.contains(reason), "{error}"),
+                Received::Whole(_) => panic!("{reason}: accepted as complete"),
             }
         }
         assert_eq!(names(&dir.0), name_set(&["wal.1"]), "{reason}");
@@ -297,25 +297,25 @@ fn snapshot_is_read_in_chunks_of_any_size() {
     let dir = TempDir::new();
     let (mut wal, mut history) = sample_log(&dir);
     history.append(&mut wal, &[entry(8, 3, "ü€🦀 and more of it")]);
-    let sealed = history.rotate(&mut wal, 8).unwrap();
-    let file = wal.publish(sealed.make().unwrap()).unwrap().unwrap();
+    let job = history.rotate(&mut wal, 8).unwrap();
+    let file = wal.publish(job.make().unwrap()).unwrap().unwrap();
     let (meta, text) = history.snapshot(8);
     wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
     fs::remove_file(dir.0.join("snapshot.2")).unwrap();
-    for bytes in (4..40).chain([1000, 1 << 20]) {
-        let mut read = String::new();
-        while (read.len() as u64) < meta.bytes {
-            let chunk = file.chunk(read.len() as u64, bytes).unwrap();
-            assert!(!chunk.is_empty() && chunk.len() <= bytes);
-            read.push_str(&chunk);
+    for max_bytes in (4..40).chain([1000, 1 << 20]) {
+        let mut output = String::new();
+        while (output.len() as u64) < meta.bytes {
+            let chunk = file.chunk(output.len() as u64, max_bytes).unwrap();
+            assert!(!chunk.is_empty() && chunk.len() <= max_bytes);
+            output.push_str(&chunk);
         }
-        assert_eq!(read, text);
+        assert_eq!(output, text);
     }
     assert_eq!(file.chunk(meta.bytes, 100).unwrap(), "");
     assert!(file.chunk(meta.bytes + 1, 100).is_err());
-    let crab = text.find('🦀').unwrap() as u64;
-    assert!(file.chunk(crab, 3).is_err(), "not one character fits");
-    assert!(file.chunk(crab + 1, 100).is_err(), "within a character");
+    let emoji_offset = text.find('🦀').unwrap() as u64;
+    assert!(file.chunk(emoji_offset, 3).is_err(), "too small for one character");
+    assert!(file.chunk(emoji_offset + 1, 100).is_err(), "within a character");
 }
 
 #[test]
@@ -336,11 +336,11 @@ fn any_failure_closes_the_log_permanently() {
     }
 
     // A directory occupies the name of the snapshot, so the rename fails.
-    for installs in [false, true] {
+    for is_install in [false, true] {
         let dir = TempDir::new();
         let (mut wal, history) = sample_log(&dir);
         fs::create_dir(dir.0.join("snapshot.2")).unwrap();
-        let error = if installs {
+        let error = if is_install {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening(7), stored).unwrap_err()
         } else {
@@ -349,7 +349,7 @@ fn any_failure_closes_the_log_permanently() {
         };
         assert!(error.to_string().contains(".tmp: cannot rename it to"), "{error}");
         assert!(wal.append(&[entry(8, 3, "x")]).unwrap_err().to_string().contains("the log is closed"));
-        assert!(names(&dir.0).contains("wal.1"), "nothing goes before the snapshot is in its place");
+        assert!(names(&dir.0).contains("wal.1"), "no file is deleted before the rename");
     }
 
     // The snapshot must not be renamed before its log file exists.
@@ -369,7 +369,7 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
         let (mut wal, mut history) = (dir.open().unwrap().wal, History::default());
         history.append(&mut wal, &[vote(1, 1)]);
         for last in (1..=20 * size as u64).map(|batch| batch * 4) {
-            let batch: Vec<Record> = (last - 3..=last).map(|at| entry(at, 1, &text)).collect();
+            let batch: Vec<Record> = (last - 3..=last).map(|index| entry(index, 1, &text)).collect();
             history.append(&mut wal, &batch);
             // The snapshot job is dropped, so all log files are kept.
             wal.rotate(&history.opening(last - 2), Store::new()).unwrap();

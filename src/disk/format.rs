@@ -39,7 +39,7 @@ const V1_RECORD_PREFIX: &str = "peer ";
 ///
 /// # Errors
 /// Fails if the file contains a newer version, or is unreadable or malformed.
-pub(super) fn is_current(dir: &Path) -> Result<bool, DiskError> {
+pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
     let path = dir.join(FILE_NAME);
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
@@ -81,7 +81,7 @@ pub(super) fn upgrade(
     if let Some(number) = files.snapshots.iter().copied().max() {
         let path = dir.join(snapshot_name(number));
         let text = fs::read(&path).context("read the snapshot", &path)?;
-        let to_error = |what: &str| DiskError::corrupt_snapshot(&path, what);
+        let to_error = |reason: &str| DiskError::corrupt_snapshot(&path, reason);
         let converted = upgrade_snapshot(&text).map_err(to_error)?;
         let parsed = snapshot::read(&mut converted.as_deref().unwrap_or(&text));
         snapshot = Some((number, parsed.map_err(|error| to_error(&error.to_string()))?.0));
@@ -107,7 +107,7 @@ pub(super) fn upgrade(
 /// `identity` holds the trusted disks from earlier files. Corrupt lines are copied unchanged, for recovery to detect.
 fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
     let mut log = Vec::new();
-    let (mut copied, mut offset) = (0, 0);
+    let (mut copied_len, mut offset) = (0, 0);
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
         if let Some((position, node, disk)) = line.strip_suffix(b"\n").and_then(read_v1_line) {
             identity.disks.insert(node, disk);
@@ -115,13 +115,13 @@ fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
             log_text::push_line(&mut text, position, |out| {
                 record::push_record(out, &Record::Identity(identity.clone()))
             });
-            log.extend_from_slice(&bytes[copied..offset]);
+            log.extend_from_slice(&bytes[copied_len..offset]);
             log.extend_from_slice(text.as_bytes());
-            copied = offset + line.len();
+            copied_len = offset + line.len();
         }
         offset += line.len();
     }
-    (copied > 0).then(|| [&log, &bytes[copied..]].concat())
+    (copied_len > 0).then(|| [&log, &bytes[copied_len..]].concat())
 }
 
 /// Parses a `peer` line of format 1. Returns `None` for any other line, or if the checksum is wrong.
@@ -159,24 +159,24 @@ fn upgrade_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
 /// Rewrites a snapshot of format 1 in format 2. Returns `None` if its header or its checksum line is invalid.
 fn convert_v1_snapshot(text: &str) -> Option<Vec<u8>> {
     let (body, _) = text.strip_suffix('\n')?.rsplit_once('\n')?;
-    let (body, end) = text.split_at(body.len() + 1);
-    let last_line = |body: &str| {
+    let (body, trailer) = text.split_at(body.len() + 1);
+    let trailer_for = |body: &str| {
         let lines = body.bytes().filter(|byte| *byte == b'\n').count() + 1;
         format!("end lines={lines} crc={:08x}\n", crc32(0, body.as_bytes()))
     };
-    if end != last_line(body) {
+    if trailer != trailer_for(body) {
         return None;
     }
     let (header, mut rest) = body.strip_prefix(V1_SNAPSHOT_PREFIX)?.split_once('\n')?;
-    let (head, counts) = header.split_once(" readmitted=")?;
-    let mut converted = format!("snapshot 2 {head} clusters=0 disks={counts}\n");
+    let (fields, counts) = header.split_once(" readmitted=")?;
+    let mut converted = format!("snapshot 2 {fields} clusters=0 disks={counts}\n");
     while let Some((disk, after)) = rest.strip_prefix("readmitted ").and_then(|line| line.split_once('\n')) {
         converted.extend(["disk ", disk, "\n"]);
         rest = after;
     }
     converted.push_str(rest);
-    let end = last_line(&converted);
-    converted.push_str(&end);
+    let trailer = trailer_for(&converted);
+    converted.push_str(&trailer);
     Some(converted.into_bytes())
 }
 

@@ -48,35 +48,35 @@ fn interrupted_upgrade_loses_nothing() {
     for (fixture, node) in FIXTURES.iter().flat_map(|fixture| [(fixture, 1), (fixture, 2)]) {
         let old = contents(&fixture_path(fixture).join(format!("node_{node}")));
         let dir = dir_with(&old);
-        let first = open_node(&dir, node);
+        let opened = open_node(&dir, node);
         let is_old = *fixture != "tried";
-        let is_reported = first.notes.iter().any(|note| note.contains("an earlier version"));
-        assert_eq!(is_reported, is_old, "{fixture}: {:?}", first.notes);
-        let disks = &first.persistent.identity.disks;
-        assert!(disks.len() >= 2 && !first.new_disk, "{disks:?}");
+        let is_reported = opened.notes.iter().any(|note| note.contains("an earlier version"));
+        assert_eq!(is_reported, is_old, "{fixture}: {:?}", opened.notes);
+        let disks = &opened.persistent.identity.disks;
+        assert!(disks.len() >= 2 && !opened.new_disk, "{disks:?}");
         assert_eq!(disks.values().any(|disk| disk.since > EntryId::ZERO), *fixture == "lost-disk");
 
         let new = contents(&dir.0);
-        let upgraded: Vec<usize> = (0..old.len()).filter(|at| !new.contains(&old[*at])).collect();
+        let changed_files: Vec<usize> = (0..old.len()).filter(|i| !new.contains(&old[*i])).collect();
         let expected_count = old.iter().filter(|(name, _)| is_old && name != FILE_NAME).count();
-        assert_eq!(upgraded.len(), expected_count, "{fixture}: each file has changed");
+        assert_eq!(changed_files.len(), expected_count, "{fixture}: each file has changed");
         // Each bit of `subset` selects a file that was already converted when the upgrade was interrupted.
-        for subset in 0..1_u32 << upgraded.len() {
+        for subset in 0..1_u32 << changed_files.len() {
             let mut files = old.clone();
-            for at in upgraded.iter().filter(|at| subset & (1 << **at) != 0) {
-                files[*at] = new.iter().find(|(name, _)| *name == old[*at].0).unwrap().clone();
+            for i in changed_files.iter().filter(|i| subset & (1 << **i) != 0) {
+                files[*i] = new.iter().find(|(name, _)| *name == old[*i].0).unwrap().clone();
             }
             files.push(("wal.1.tmp".to_owned(), b"5940e689 1.1/1 node 1".to_vec()));
             let interrupted = dir_with(&files);
             let reopened = open_node(&interrupted, node);
             assert_eq!(
                 (&reopened.persistent, &reopened.store),
-                (&first.persistent, &first.store),
+                (&opened.persistent, &opened.store),
                 "{fixture}, state {subset}"
             );
             assert_eq!(contents(&interrupted.0), new, "{fixture}, state {subset}");
             drop(reopened);
-            assert_eq!(open_node(&interrupted, node).notes, Vec::<String>::new(), "it is of today's format now");
+            assert_eq!(open_node(&interrupted, node).notes, Vec::<String>::new(), "no second upgrade");
         }
     }
 }
@@ -93,9 +93,9 @@ fn assert_rejected_unchanged(files: &Contents, node: u64, expected: &str) {
 fn rejected_old_directory_is_unchanged() {
     assert_rejected_unchanged(&contents(&fixture_path("lost-disk").join("node_1")), 2, "belongs to node_1 of 3");
     let old = contents(&fixture_path("snapshots").join("node_1"));
-    for at in [20, 200, old[0].1.len() - 3] {
+    for offset in [20, 200, old[0].1.len() - 3] {
         let mut files = old.clone();
-        files[0].1[at] ^= 1;
+        files[0].1[offset] ^= 1;
         assert_rejected_unchanged(&files, 1, "snapshot.4: invalid snapshot");
     }
     // The snapshot is a valid one of format 1, but the header of the log file is corrupt.

@@ -176,17 +176,17 @@ pub(super) fn scan_file(
     previous_base: Option<LogEnd>,
 ) -> Result<Scanned, Corruption> {
     let scanned = Scanned { persistent: prior_state, ..Scanned::default() };
-    let mut scan = Scanner { file, snapshot, previous_base, bytes, offset: 0, line: 1, batch: None, scanned };
-    while scan.offset < bytes.len() {
-        if let Err(error) = scan.scan_line() {
-            return scan.classify_error(error);
+    let mut scanner = Scanner { file, snapshot, previous_base, bytes, offset: 0, line: 1, batch: None, scanned };
+    while scanner.offset < bytes.len() {
+        if let Err(error) = scanner.scan_line() {
+            return scanner.classify_error(error);
         }
     }
-    if let Some(partial) = &scan.batch {
-        let what = format!("the log ends after record {} of {}", partial.records.len(), partial.count);
-        return scan.classify_error(LineError::Damaged(what));
+    if let Some(partial) = &scanner.batch {
+        let reason = format!("the log ends after record {} of {}", partial.records.len(), partial.count);
+        return scanner.classify_error(LineError::Damaged(reason));
     }
-    Ok(scan.scanned)
+    Ok(scanner.scanned)
 }
 
 /// The reason why a line is invalid.
@@ -227,7 +227,7 @@ impl Scanner<'_> {
         let Some(length) = find(rest, b'\n') else {
             return Err(LineError::Damaged("missing newline".to_owned()));
         };
-        let (position, text) = check_line(&rest[..length]).map_err(|what| LineError::Damaged(what.to_owned()))?;
+        let (position, text) = check_line(&rest[..length]).map_err(|reason| LineError::Damaged(reason.to_owned()))?;
         self.check_position(position)?;
         let line = read_line(text)
             .map_err(|reason| LineError::UnknownRecord(format!("unknown record with a valid checksum: {reason}")))?;
@@ -248,9 +248,9 @@ impl Scanner<'_> {
             return Ok(());
         }
         // A torn write can damage or drop the last lines, but cannot move intact ones. The file was therefore edited.
-        let what =
+        let reason =
             format!("expected record {pos} of batch {batch}, found {position}: a line is missing, duplicated or moved");
-        Err(LineError::Misplaced(what))
+        Err(LineError::Misplaced(reason))
     }
 
     /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
@@ -271,13 +271,13 @@ impl Scanner<'_> {
         if position.batch == FIRST_BATCH {
             return Err(conflict("the first record must name the node".to_owned()));
         }
-        let starts_opening = self.file > FIRST_FILE && (position.batch, position.pos) == (OPENING_BATCH, 1);
+        let expects_base = self.file > FIRST_FILE && (position.batch, position.pos) == (OPENING_BATCH, 1);
         match &record {
-            Record::Base { id, sum } if starts_opening => self.scanned.base = Some(LogEnd { last: *id, sum: *sum }),
+            Record::Base { id, sum } if expects_base => self.scanned.base = Some(LogEnd { last: *id, sum: *sum }),
             Record::Base { .. } => {
                 return Err(conflict("a base record is only allowed at the start of a file".to_owned()));
             }
-            _ if starts_opening => {
+            _ if expects_base => {
                 return Err(conflict("every file after the first must start with a base record".to_owned()));
             }
             // Forget the base if its entry is truncated. That entry was committed, so this happens only if nodes were
@@ -308,14 +308,14 @@ impl Scanner<'_> {
     /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
     fn has_base(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
         let prior = &self.scanned.persistent;
-        let (name, actual) = match self.snapshot {
+        let (source, actual) = match self.snapshot {
             Some(meta) if meta.last == id => ("the snapshot", meta.sum),
             Some(meta) => return Err(format!("the file starts after {id}, but the snapshot ends at {}", meta.last)),
             None if prior.has(id) => ("the previous log file", checksum_up_to(prior, self.previous_base, id)),
             None => return Ok(false),
         };
         if actual != sum {
-            return Err(format!("{name} has checksum {actual:08x} through {id}, but this file has {sum:08x}"));
+            return Err(format!("{source} has checksum {actual:08x} through {id}, but this file has {sum:08x}"));
         }
         Ok(true)
     }
@@ -380,8 +380,8 @@ pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
 
 /// Verifies the checksum of a line (without its newline), and splits it into the position and the record's text.
 pub(super) fn check_line(line: &[u8]) -> Result<(RecordPosition, &str), &'static str> {
-    let Some((sum, payload)) = split_checksum(line) else { return Err("the line does not start with a checksum") };
-    if crc32(0, payload) != sum {
+    let Some((crc, payload)) = split_checksum(line) else { return Err("the line does not start with a checksum") };
+    if crc32(0, payload) != crc {
         return Err("the checksum does not match");
     }
     // With a valid checksum, the following checks are only defensive.
@@ -392,8 +392,8 @@ pub(super) fn check_line(line: &[u8]) -> Result<(RecordPosition, &str), &'static
 /// Splits `CRC rest` into the checksum and the rest.
 fn split_checksum(line: &[u8]) -> Option<(u32, &[u8])> {
     let (digits, rest) = line.split_at_checked(8)?;
-    let sum = hex(str::from_utf8(digits).ok()?, 8)?;
-    Some((u32::try_from(sum).ok()?, rest.strip_prefix(b" ")?))
+    let checksum = hex(str::from_utf8(digits).ok()?, 8)?;
+    Some((u32::try_from(checksum).ok()?, rest.strip_prefix(b" ")?))
 }
 
 /// Splits `BATCH.POS/COUNT rest` into the position and the rest.
@@ -440,9 +440,9 @@ fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosi
 fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
     for space in text.bytes().enumerate().filter(|(_, byte)| *byte == b' ').map(|(offset, _)| offset) {
         let Some(offset) = space.checked_sub(8) else { continue };
-        let Some((sum, payload)) = split_checksum(&text.as_bytes()[offset..]) else { continue };
+        let Some((checksum, payload)) = split_checksum(&text.as_bytes()[offset..]) else { continue };
         let Some((position, record)) = split_position(&text[space + 1..]) else { continue };
-        if position.batch >= min_batch && read_line(record).is_ok() && crc32(0, payload) == sum {
+        if position.batch >= min_batch && read_line(record).is_ok() && crc32(0, payload) == checksum {
             return Some((offset, position));
         }
     }

@@ -55,53 +55,53 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     if files.wals.is_empty() && unnumbered_wal.exists() {
         return Err(DiskError::new(&unnumbered_wal, "no released version uses this file name", "rename it to wal.1"));
     }
-    let has_format_file = format::is_current(dir)?;
+    let has_version_file = format::has_current_version_file(dir)?;
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
-    let mut upgraded = !has_format_file && upgrade()?;
+    let mut was_upgraded = !has_version_file && upgrade()?;
     let contents = Contents::read(dir, &files).or_else(|error| {
         // The read may have failed because some files have format 1, even if the version file says otherwise. Old
         // releases ignore that file, and one may have used the directory since. Try an upgrade, and read again if it
         // converted anything.
-        upgraded = upgrade()?;
-        if upgraded { Contents::read(dir, &files) } else { Err(error) }
+        was_upgraded = upgrade()?;
+        if was_upgraded { Contents::read(dir, &files) } else { Err(error) }
     })?;
-    let Contents { store, snapshot, recovered: found, mut lengths } = contents;
-    if let Some(owner) = &found.log.owner {
+    let Contents { store, snapshot, recovered: state, mut lengths } = contents;
+    if let Some(owner) = &state.log.owner {
         check_owner(dir, owner, node, size)?;
     }
 
     // The directory is valid and belongs to this node, so it may now be modified.
     let mut notes = Vec::new();
-    if !has_format_file {
+    if !has_version_file {
         format::write_version(dir)?;
     }
-    if upgraded {
+    if was_upgraded {
         notes.push(format!("{}: an earlier version wrote it; it has today's format now", dir.display()));
     }
     // If there was a torn write, `torn` holds a message about it that starts with the file name.
-    notes.extend(found.torn.iter().map(|torn| dir.join(torn).display().to_string()));
-    let path = dir.join(wal_name(found.active));
+    notes.extend(state.torn.iter().map(|message| dir.join(message).display().to_string()));
+    let path = dir.join(wal_name(state.active));
     let mut file = directory::open_log(&path, true)?;
-    let (owner, len) = match found.log.owner {
-        Some(owner) => (owner, repair_tail(&mut file, &path, &found)?),
+    let (owner, len) = match state.log.owner {
+        Some(owner) => (owner, repair_tail(&mut file, &path, &state)?),
         None => {
             notes.extend(committed::discard(dir)?);
             let owner = Owner { node, size, disk: DiskId(Random::from_os().next_u64()) };
-            init_log(&mut file, dir, &path, owner, found.torn.is_some())?
+            init_log(&mut file, dir, &path, owner, state.torn.is_some())?
         }
     };
     directory::sync(dir)?;
-    notes.extend(remove_garbage(dir, &files, &found)?);
+    notes.extend(remove_garbage(dir, &files, &state)?);
 
-    lengths.retain(|(number, _)| *number < found.active);
+    lengths.retain(|(number, _)| *number < state.active);
     // A file's header is its first batch. Every file after `wal.1` continues with an *opening batch*, which repeats the
     // state that its snapshot does not cover.
-    let (last_batch, opening_len) = (found.log.last_batch.max(FIRST_BATCH), found.log.opening as u64);
-    let active = ActiveFile { file, path, number: found.active, last_batch, len, opening_len };
+    let (last_batch, opening_len) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
+    let active = ActiveFile { file, path, number: state.active, last_batch, len, opening_len };
     let (commit_file, committed) = CommitFile::open(dir);
     let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, commit_file);
-    let new_disk = found.log.owner.is_none();
-    Ok(Opened { wal, persistent: found.log.persistent, store, snapshot, disk: owner.disk, committed, new_disk, notes })
+    let new_disk = state.log.owner.is_none();
+    Ok(Opened { wal, persistent: state.log.persistent, store, snapshot, disk: owner.disk, committed, new_disk, notes })
 }
 
 /// The contents of a data directory, before any repair.
@@ -195,10 +195,10 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
         directory::sync(dir)?;
     }
 
-    let unfinished = files.temporary.iter().map(|path| format!("{}: removed an unfinished file", path.display()));
+    let temp_notes = files.temporary.iter().map(|path| format!("{}: removed an unfinished file", path.display()));
     // Files older than the snapshot come from a crash before the cleanup, or from a backup copied over newer data. The
     // two cases look the same, so warn.
-    let replaced = (!replaced.is_empty()).then(|| {
+    let warning = (!replaced.is_empty()).then(|| {
         format!(
             "{}: removed {}, which {} replaces. If the removed files came from a backup, it was not restored; help: \
              stop all nodes, empty their data directories, and copy the backup again",
@@ -207,7 +207,7 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
             snapshot_name(newest)
         )
     });
-    Ok(unfinished.chain(replaced).collect())
+    Ok(temp_notes.chain(warning).collect())
 }
 
 /// Fails unless `owner`, from the header of a WAL file, has the given node id and cluster size.

@@ -63,33 +63,33 @@ pub(super) fn push_record(out: &mut String, record: &Record) {
 /// Returns whether [`read_line`] will accept the encoded record. Writing any other record would leave the node unable
 /// to restart. The wire codecs enforce the same limits, so external input always passes.
 fn is_readable(record: &Record) -> bool {
-    let node = |node: &NodeId| (1..=MAX_CLUSTER_SIZE).contains(&node.0);
-    let number = |number: u64| (1..=MAX_NUMBER).contains(&number);
+    let is_node = |node: &NodeId| (1..=MAX_CLUSTER_SIZE).contains(&node.0);
+    let in_range = |number: u64| (1..=MAX_NUMBER).contains(&number);
     match record {
-        Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(node),
-        Record::Truncate { from } => number(*from),
+        Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_node),
+        Record::Truncate { from } => in_range(*from),
         Record::Identity(identity) => {
-            let disk = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
-            identity.disks.iter().all(|(of, registered)| node(of) && disk(registered))
+            let disk_ok = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
+            identity.disks.iter().all(|(node, disk)| is_node(node) && disk_ok(disk))
         }
         Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
         Record::Entry(entry) => {
             // `born` is the log index that is part of a session id.
-            let session = |session: &Option<Session>| {
-                session.is_none_or(|session| number(session.seq) && session.client.born <= MAX_NUMBER)
+            let session_ok = |session: &Option<Session>| {
+                session.is_none_or(|session| in_range(session.seq) && session.client.born <= MAX_NUMBER)
             };
             let is_valid_command = match &entry.command {
                 Command::Noop => true,
                 // `Names` tells the cluster each node's disk, and `Readmit` replaces a lost one.
-                Command::Names(names) => names.disks.keys().all(node),
-                Command::Readmit { node: peer, .. } => node(peer),
-                Command::Append { session: of, text } => text.len() <= MAX_TEXT_BYTES && session(of),
-                Command::Write { session: of, write } => {
-                    let is_valid_key = (1..=MAX_KEY_BYTES).contains(&write.key.len());
-                    is_valid_key && write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES && session(of)
+                Command::Names(names) => names.disks.keys().all(is_node),
+                Command::Readmit { node, .. } => is_node(node),
+                Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && session_ok(session),
+                Command::Write { session, write } => {
+                    let key_ok = (1..=MAX_KEY_BYTES).contains(&write.key.len());
+                    key_ok && write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES && session_ok(session)
                 }
             };
-            is_valid_command && number(entry.id.index) && number(entry.id.term)
+            is_valid_command && in_range(entry.id.index) && in_range(entry.id.term)
         }
     }
 }

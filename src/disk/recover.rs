@@ -75,15 +75,15 @@ impl Recovery {
         let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
         // `unfounded` means that neither a snapshot nor an earlier file contains this file's base.
         let Scanned { owner, last_batch, valid_len, unfounded, .. } = log;
-        let torn = log.torn.take();
+        let tail_error = log.torn.take();
         let is_incomplete = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
-        if number < self.last && (is_incomplete || torn.is_some() || last_batch == 0) {
-            let cause = torn.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
+        if number < self.last && (is_incomplete || tail_error.is_some() || last_batch == 0) {
+            let cause = tail_error.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
             let what = format!("{}; this is not an interrupted write, because wal.{} exists", cause.what, number + 1);
             return Err(Corruption { what, ..cause });
         }
         if is_incomplete && number == self.first {
-            let cause = torn.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
+            let cause = tail_error.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
             let what = format!("{}; this is not an interrupted write, because snapshot.{number} exists", cause.what);
             return Err(Corruption { what, ..cause });
         }
@@ -94,8 +94,8 @@ impl Recovery {
             return Err(file_error(number, what));
         }
         if is_incomplete {
-            let cause = match torn {
-                Some(torn) => torn.to_string(),
+            let cause = match tail_error {
+                Some(error) => error.to_string(),
                 None if unfounded => "its snapshot is missing".to_owned(),
                 None => "the first records are missing".to_owned(),
             };
@@ -105,9 +105,9 @@ impl Recovery {
             return Ok(());
         }
         (self.recovered.log, self.recovered.active) = (log, number);
-        self.recovered.torn = torn.map(|torn| {
-            let (batch, removed) = (last_batch + 1, bytes.len() - valid_len);
-            format!("wal.{number}: batch {batch} is incomplete ({torn}): removed the last {removed} bytes")
+        self.recovered.torn = tail_error.map(|error| {
+            let (batch, removed_len) = (last_batch + 1, bytes.len() - valid_len);
+            format!("wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes")
         });
         Ok(())
     }

@@ -31,14 +31,14 @@ const SYNC_BYTES: usize = 4 * 1024 * 1024;
 #[derive(Debug)]
 struct SyncingWriter {
     file: File,
-    unsynced: usize,
+    unsynced_bytes: usize,
 }
 
 impl SyncingWriter {
     /// Creates the file. It cannot exist yet, because temporary names are unique and startup removes leftover files.
     fn create(path: &Path) -> Result<SyncingWriter, DiskError> {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path);
-        Ok(SyncingWriter { file: file.context("create the file", path)?, unsynced: 0 })
+        Ok(SyncingWriter { file: file.context("create the file", path)?, unsynced_bytes: 0 })
     }
 
     /// Syncs the file and returns it.
@@ -50,12 +50,12 @@ impl SyncingWriter {
 
 impl Write for SyncingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unsynced >= SYNC_BYTES {
+        if self.unsynced_bytes >= SYNC_BYTES {
             self.file.sync_data()?;
-            self.unsynced = 0;
+            self.unsynced_bytes = 0;
         }
         let count = self.file.write(bytes)?;
-        self.unsynced += count;
+        self.unsynced_bytes += count;
         Ok(count)
     }
 
@@ -220,7 +220,7 @@ fn matches_meta(mut file: &File, meta: SnapshotMeta) -> io::Result<bool> {
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok((bytes, crc) == (meta.bytes, meta.crc)),
-            read => (bytes, crc) = (bytes + read as u64, crc32(crc, &buffer[..read])),
+            len => (bytes, crc) = (bytes + len as u64, crc32(crc, &buffer[..len])),
         }
     }
 }
@@ -375,7 +375,7 @@ mod tests {
     fn writer_syncs_periodically() {
         // `/dev/null` accepts every write, but fails to sync.
         let file = File::options().write(true).open("/dev/null").unwrap();
-        let mut file = SyncingWriter { file, unsynced: 0 };
+        let mut file = SyncingWriter { file, unsynced_bytes: 0 };
         let chunk = vec![0; SYNC_BYTES / 4];
         assert_eq!((0..9).take_while(|_| file.write_all(&chunk).is_ok()).count(), 4);
     }

@@ -96,7 +96,7 @@ pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Resu
     let numbers = logs.iter().map(|(number, _)| *number).collect();
     let mut recovery = Recovery::new(snapshot, numbers)?;
     for number in recovery.files() {
-        let bytes = logs.iter().find(|(found, _)| *found == number).map_or(&[][..], |(_, bytes)| bytes);
+        let bytes = logs.iter().find(|(n, _)| *n == number).map_or(&[][..], |(_, bytes)| bytes);
         recovery.read(number, bytes)?;
     }
     Ok(recovery.recovered)
@@ -163,13 +163,13 @@ fn torn_tail_with_nuls_or_garbage_is_truncated() {
     // Start after the header. Nothing else is written until the header is synced, so no garbage can follow a torn one.
     for len in ends[0]..log.len() {
         for fill in [&b"\0"[..], b"\n", b"x", b"\xff", b"00000000 9.1/1 vote term=9 for=none\n"] {
-            let mut torn = log[..len].to_vec();
+            let mut bytes = log[..len].to_vec();
             // Vary the length of the garbage, so that it ends before or after the end of the batch.
-            let filled = (len * 7) % 300 + 1;
-            torn.extend(fill.iter().cycle().take(filled));
+            let fill_len = (len * 7) % 300 + 1;
+            bytes.extend(fill.iter().cycle().take(fill_len));
             // The first garbage byte may happen to equal the original byte.
-            let len = if log.starts_with(&torn[..len + 1]) { len + 1 } else { len };
-            let scanned = scan(&torn).unwrap_or_else(|corruption| panic!("{len} bytes and {fill:?}: {corruption}"));
+            let len = if log.starts_with(&bytes[..len + 1]) { len + 1 } else { len };
+            let scanned = scan(&bytes).unwrap_or_else(|corruption| panic!("{len} bytes and {fill:?}: {corruption}"));
             assert_prefix(&scanned, &ends, len);
         }
     }
@@ -181,9 +181,9 @@ fn hole_in_the_last_batch_is_a_torn_write() {
     let (start, end) = (ends[4], ends[5]);
     for from in start..end {
         for to in from + 1..end {
-            let mut torn = log.clone();
-            torn[from..to].fill(0);
-            assert_prefix(&scan(&torn).unwrap(), &ends, start);
+            let mut bytes = log.clone();
+            bytes[from..to].fill(0);
+            assert_prefix(&scan(&bytes).unwrap(), &ends, start);
         }
     }
 }
@@ -191,22 +191,22 @@ fn hole_in_the_last_batch_is_a_torn_write() {
 #[test]
 fn every_flipped_bit_is_detected() {
     let (log, ends) = encode_log(&OWNER, &batches());
-    let last_synced = ends[ends.len() - 2];
-    for at in 0..log.len() {
-        let flipped = (0..8).map(|bit| log[at] ^ (1 << bit));
-        for byte in flipped.chain([b'\n', b' ', 0]).filter(|byte| *byte != log[at]) {
+    let synced_len = ends[ends.len() - 2];
+    for offset in 0..log.len() {
+        let flipped = (0..8).map(|bit| log[offset] ^ (1 << bit));
+        for byte in flipped.chain([b'\n', b' ', 0]).filter(|byte| *byte != log[offset]) {
             let mut damaged = log.clone();
-            damaged[at] = byte;
+            damaged[offset] = byte;
             match scan(&damaged) {
                 Ok(scanned) => {
-                    assert!(at >= last_synced, "byte {at} as {byte}: accepted");
-                    assert_prefix(&scanned, &ends, last_synced);
+                    assert!(offset >= synced_len, "byte {offset} as {byte}: accepted");
+                    assert_prefix(&scanned, &ends, synced_len);
                 }
                 Err(corruption) => {
-                    assert!(at < last_synced, "byte {at} as {byte}: {corruption}");
-                    let line = log[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
-                    assert_eq!(corruption.line, line, "byte {at} as {byte}: {corruption}");
-                    assert!(corruption.offset <= at);
+                    assert!(offset < synced_len, "byte {offset} as {byte}: {corruption}");
+                    let line = log[..offset].iter().filter(|byte| **byte == b'\n').count() + 1;
+                    assert_eq!(corruption.line, line, "byte {offset} as {byte}: {corruption}");
+                    assert!(corruption.offset <= offset);
                 }
             }
         }
@@ -218,17 +218,17 @@ fn missing_duplicated_or_moved_line_is_rejected() {
     let (log, _) = encode_log(&OWNER, &batches());
     let lines: Vec<&[u8]> = log.split_inclusive(|byte| *byte == b'\n').collect();
     for line in 0..lines.len() {
-        let mut without = lines.clone();
-        without.remove(line);
-        let last = line + 1 == lines.len();
-        assert_eq!(scan(&without.concat()).is_ok(), last, "without line {line}; the last may be torn off");
+        let mut shortened = lines.clone();
+        shortened.remove(line);
+        let is_last = line + 1 == lines.len();
+        assert_eq!(scan(&shortened.concat()).is_ok(), is_last, "without line {line}; the last may be torn off");
 
         let mut doubled = lines.clone();
         doubled.insert(line, lines[line]);
         let corruption = scan(&doubled.concat()).unwrap_err();
         assert!(corruption.line == line + 2 && corruption.what.contains("duplicated or moved"), "{corruption}");
 
-        if !last {
+        if !is_last {
             let mut swapped = lines.clone();
             swapped.swap(line, line + 1);
             let corruption = scan(&swapped.concat()).unwrap_err();
@@ -245,12 +245,12 @@ fn conflicting_record_is_rejected_even_at_the_end() {
         (Record::Truncate { from: 9 }, "cut from 9"),
     ] {
         let (mut log, _) = encode_log(&OWNER, &batches());
-        let at = log.len();
+        let offset = log.len();
         let mut text = String::new();
         encode_batch(7, &[record], &mut text);
         log.extend(text.bytes());
         let corruption = scan(&log).unwrap_err();
-        assert_eq!((corruption.line, corruption.offset), (13, at));
+        assert_eq!((corruption.line, corruption.offset), (13, offset));
         assert!(corruption.what.contains(expected), "{corruption}");
     }
 }
@@ -290,7 +290,7 @@ fn new_directory_is_created_and_reopened() {
         opened.wal.append(&batch).unwrap();
     }
     opened.wal.append(&[]).unwrap();
-    assert_eq!((opened.wal.syncs(), opened.wal.active.last_batch), (6, 6), "one sync a batch, and one at boot");
+    assert_eq!((opened.wal.syncs(), opened.wal.active.last_batch), (6, 6), "one per batch, plus startup");
     assert_eq!(opened.wal.log_bytes(), read_trimmed(&opened.wal.active.path).len() as u64);
     drop(opened.wal);
 
@@ -298,8 +298,8 @@ fn new_directory_is_created_and_reopened() {
     assert_eq!((reopened.persistent, reopened.disk), (state_after(&batches()), opened.disk));
     assert_eq!((reopened.notes, reopened.wal.active.last_batch), (vec![], 6));
     drop(reopened.wal);
-    let elsewhere = dir.open().unwrap();
-    assert_ne!(elsewhere.disk, opened.disk, "each directory has an id of its own");
+    let other = dir.open().unwrap();
+    assert_ne!(other.disk, opened.disk, "each directory has its own id");
 }
 
 #[test]
@@ -311,8 +311,8 @@ fn torn_tail_on_disk_is_truncated_reported_and_overwritten() {
         fs::write(dir.wal(), &log[..len]).unwrap();
         let mut opened = dir.open().unwrap();
         let complete_batches = ends.iter().filter(|end| **end <= len).count();
-        let cut = len > complete_batches.checked_sub(1).map_or(0, |last| ends[last]);
-        assert_eq!(opened.notes.len(), usize::from(cut), "{len} bytes");
+        let is_torn = len > complete_batches.checked_sub(1).map_or(0, |last| ends[last]);
+        assert_eq!(opened.notes.len(), usize::from(is_torn), "{len} bytes");
         for note in &opened.notes {
             assert!(note.contains("wal.1: batch") && note.contains("removed the last"), "{note}");
         }
@@ -339,11 +339,11 @@ fn invalid_log_file_is_rejected() {
     let diary = "Dear diary, today I learned about consensus.\n".repeat(10);
     let (mut damaged, ends) = encode_log(&OWNER, &batches());
     damaged[ends[0] + 12] ^= 1;
-    let place = format!("wal.1: line 2, byte {}: the checksum does not match", ends[0]);
+    let crc_error = format!("wal.1: line 2, byte {}: the checksum does not match", ends[0]);
     let file = |name: &'static str, bytes: &[u8]| (name, bytes.to_vec());
     for ((name, bytes), error, help) in [
         (file("wal.1", diary.as_bytes()), "wal.1: line 1, byte 0", "move the directory away"),
-        (file("wal.1", &damaged), &place, "move the directory away"),
+        (file("wal.1", &damaged), &crc_error, "move the directory away"),
         // Ignoring this file would create a new disk next to the old log.
         (file("wal", b"log"), "wal", "rename it to wal.1"),
     ] {
@@ -374,15 +374,15 @@ fn open_fails_on_io_errors() {
 
 #[test]
 fn failed_write_or_sync_closes_the_log_permanently() {
-    for (device, what) in [("/dev/full", "cannot write batch 2 at byte"), ("/dev/null", "cannot sync batch 2 at byte")]
+    for (device, text) in [("/dev/full", "cannot write batch 2 at byte"), ("/dev/null", "cannot sync batch 2 at byte")]
     {
         let dir = TempDir::new();
         let mut wal = dir.open().unwrap().wal;
-        let good = wal.replace_file(OpenOptions::new().write(true).open(device).unwrap());
+        let real_file = wal.replace_file(OpenOptions::new().write(true).open(device).unwrap());
         let error = wal.append(&[vote(1, 1)]).unwrap_err().to_string();
-        assert!(error.contains(what), "{error}");
+        assert!(error.contains(text), "{error}");
         let syncs = wal.syncs();
-        wal.replace_file(good);
+        wal.replace_file(real_file);
         let error = wal.append(&[vote(1, 1)]).unwrap_err().to_string();
         assert!(error.contains("the log is closed"), "{error}");
         assert!(wal.append(&[]).is_err());
@@ -455,7 +455,7 @@ fn directory_of_another_node_is_rejected_unchanged() {
 fn a_long_log_loads_in_linear_time() {
     takes_linear_time(|size| {
         let entries = 2_000 * size;
-        let records: Vec<Record> = (1..=entries).map(|at| entry(at as u64, 1, "a string of usual length")).collect();
+        let records: Vec<Record> = (1..=entries).map(|i| entry(i as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
         let (log, _) = encode_log(&OWNER, &batches);
         let start = work_time();
@@ -497,7 +497,7 @@ fn encoding_an_unreadable_record_panics() {
         entry(1, 1, &"x".repeat(64 * 1024 + 1)),
         Record::Entry(Entry { id: EntryId::new(1, 1), command: with_session }),
     ] {
-        let written = std::panic::catch_unwind(|| encode_batch(2, std::slice::from_ref(&record), &mut String::new()));
-        assert!(written.is_err(), "{record:?}");
+        let result = std::panic::catch_unwind(|| encode_batch(2, std::slice::from_ref(&record), &mut String::new()));
+        assert!(result.is_err(), "{record:?}");
     }
 }

@@ -57,9 +57,9 @@ impl List {
     }
 }
 
-/// Estimates the memory, in bytes, for `key` and a list of `values` strings with a total length of `bytes`.
-fn memory_size(key: &str, values: usize, bytes: usize) -> usize {
-    KEY_OVERHEAD_BYTES + key.len() + values * VALUE_BYTES + bytes
+/// Estimates the memory, in bytes, for `key` and a list of `count` strings with a total length of `bytes`.
+fn memory_size(key: &str, count: usize, bytes: usize) -> usize {
+    KEY_OVERHEAD_BYTES + key.len() + count * VALUE_BYTES + bytes
 }
 
 fn total_len(values: &[Arc<str>]) -> usize {
@@ -127,8 +127,8 @@ impl Store {
             return result;
         }
         let applied = op(self);
-        let full = matches!(applied, Applied::Full { .. });
-        self.sessions.record(id, session, full);
+        let is_full = matches!(applied, Applied::Full { .. });
+        self.sessions.record(id, session, is_full);
         applied
     }
 
@@ -177,17 +177,17 @@ impl Store {
             write.values.iter().for_each(|value| self.strings.push(id, value.clone()));
             return Applied::Ok(id);
         }
-        let keys = self.lists.len();
-        let old = self.lists.get_mut(&write.key);
-        let (old_values, old_bytes) = old.as_ref().map_or((0, 0), |list| (list.values.len(), list.bytes));
-        let old_size = if old.is_some() { memory_size(&write.key, old_values, old_bytes) } else { 0 };
+        let key_count = self.lists.len();
+        let old_list = self.lists.get_mut(&write.key);
+        let (old_values, old_bytes) = old_list.as_ref().map_or((0, 0), |list| (list.values.len(), list.bytes));
+        let old_size = if old_list.is_some() { memory_size(&write.key, old_values, old_bytes) } else { 0 };
         let (mut values, mut bytes) = (write.values.len(), total_len(&write.values));
         if write.kind == WriteKind::Append {
             (values, bytes) = (values + old_values, bytes + old_bytes);
         }
         let new_total = self.memory_bytes - old_size + memory_size(&write.key, values, bytes);
         let grows = new_total > self.memory_bytes;
-        let store_full = (grows && new_total > MAX_KEPT_BYTES) || (old.is_none() && keys >= MAX_KEYS);
+        let store_full = (grows && new_total > MAX_KEPT_BYTES) || (old_list.is_none() && key_count >= MAX_KEYS);
         // The store-wide limits apply only once the cluster id is set. Earlier entries come from releases that had no
         // such limits (data format 1), and must have the same result when they are replayed.
         let limits_apply = self.identity.cluster.is_some();
@@ -195,7 +195,7 @@ impl Store {
             return Applied::Full { id };
         }
         self.memory_bytes = new_total;
-        match old.filter(|_| write.kind == WriteKind::Append).map(Arc::make_mut) {
+        match old_list.filter(|_| write.kind == WriteKind::Append).map(Arc::make_mut) {
             Some(list) => {
                 list.values.extend_from_slice(&write.values);
                 (list.bytes, list.changed) = (bytes, id);

@@ -108,9 +108,9 @@ fn count_fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usi
     strings
         .take(max_count.max(1))
         .take_while(|text| {
-            let first = bytes == 0;
+            let is_first = bytes == 0;
             bytes += quoted_len(text);
-            first || bytes <= max_bytes
+            is_first || bytes <= max_bytes
         })
         .count()
 }

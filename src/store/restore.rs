@@ -132,12 +132,12 @@ impl Restore {
             }
             previous = *id;
         }
-        let used = state.last_used;
-        if used < previous.index || used > self.last.index || used <= sessions.evicted_through {
-            return Err(format!("session {client} was used last at {used}, after {previous}, and is not evicted"));
+        let last_used = state.last_used;
+        if last_used < previous.index || last_used > self.last.index || last_used <= sessions.evicted_through {
+            return Err(format!("session {client} was used last at {last_used}, after {previous}, and is not evicted"));
         }
-        if let Some(other) = sessions.by_last_used.insert(used, client) {
-            return Err(format!("sessions {other} and {client} were both used last at {used}"));
+        if let Some(other) = sessions.by_last_used.insert(last_used, client) {
+            return Err(format!("sessions {other} and {client} were both used last at {last_used}"));
         }
         sessions.states.insert(client, state);
         Ok(())

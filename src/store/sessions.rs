@@ -88,7 +88,7 @@ impl Sessions {
 
     /// Records that entry `id` handled the session's next request, and whether it hit a size limit. Evicts the least
     /// recently used session if there are too many.
-    pub(super) fn record(&mut self, id: EntryId, session: Session, full: bool) {
+    pub(super) fn record(&mut self, id: EntryId, session: Session, is_full: bool) {
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,
             answers: VecDeque::new(),
@@ -102,7 +102,7 @@ impl Sessions {
             state.full.remove(&oldest.index);
         }
         state.answers.push_back(id);
-        if full {
+        if is_full {
             state.full.insert(id.index);
         }
         self.by_last_used.insert(id.index, session.client);

@@ -81,9 +81,9 @@ impl std::error::Error for SnapshotError {}
 /// that entry. Does not sync.
 pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
-    let mut writer = SnapshotWriter { out, line: String::new(), lines: 0, bytes: 0, crc: 0 };
+    let mut writer = SnapshotWriter { out, buffer: String::new(), lines: 0, bytes: 0, crc: 0 };
     let Identity { cluster, disks } = store.identity();
-    writer.line(format_args!(
+    writer.write_line(format_args!(
         "snapshot {VERSION} last={last} sum={sum:08x} evicted={} clusters={} disks={} strings={} keys={} sessions={}",
         store.evicted_through(),
         u64::from(cluster.is_some()),
@@ -92,27 +92,27 @@ pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io
         store.lists().len(),
         store.session_states().len()
     ))?;
-    cluster.iter().try_for_each(|cluster| writer.line(format_args!("cluster={cluster}")))?;
+    cluster.iter().try_for_each(|cluster| writer.write_line(format_args!("cluster={cluster}")))?;
     for (node, Disk { id, since }) in disks {
-        writer.line(format_args!("disk {node} disk={id} since={since}"))?;
+        writer.write_line(format_args!("disk {node} disk={id} since={since}"))?;
     }
     for (id, text) in store.strings().iter() {
-        writer.line.push_str("string ");
-        push_id(&mut writer.line, *id);
+        writer.buffer.push_str("string ");
+        push_id(&mut writer.buffer, *id);
         writer.end_line_quoted(text)?;
     }
     for (key, list) in store.lists() {
         let (key, changed, values) = (quote(key), list.changed(), list.values().len());
-        writer.line(format_args!("key {key} changed={changed} values={values}"))?;
+        writer.write_line(format_args!("key {key} changed={changed} values={values}"))?;
         for value in list.values() {
-            writer.line.push_str("value");
+            writer.buffer.push_str("value");
             writer.end_line_quoted(value)?;
         }
     }
     for (client, state) in store.session_states() {
         let format_id = |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
         let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(format_id));
-        writer.line(format_args!("session {client} last={last} used={used}{}", answers.collect::<String>()))?;
+        writer.write_line(format_args!("session {client} last={last} used={used}{}", answers.collect::<String>()))?;
     }
     let (bytes, crc) = writer.finish()?;
     Ok(SnapshotMeta { last, sum, bytes, crc })
@@ -121,7 +121,7 @@ pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io
 struct SnapshotWriter<'a, W> {
     out: &'a mut W,
     /// Buffered output, which may end in a partial line.
-    line: String,
+    buffer: String,
     lines: u64,
     /// The length and CRC-32 of the output flushed so far.
     bytes: u64,
@@ -129,30 +129,30 @@ struct SnapshotWriter<'a, W> {
 }
 
 impl<W: Write> SnapshotWriter<'_, W> {
-    fn line(&mut self, text: fmt::Arguments) -> io::Result<()> {
+    fn write_line(&mut self, text: fmt::Arguments) -> io::Result<()> {
         // Writing to a String cannot fail.
-        _ = fmt::Write::write_fmt(&mut self.line, text);
+        _ = fmt::Write::write_fmt(&mut self.buffer, text);
         self.end_line()
     }
 
     /// Appends `text` in quotes, and ends the line.
     fn end_line_quoted(&mut self, text: &str) -> io::Result<()> {
-        self.line.push(' ');
-        push_quoted(&mut self.line, text);
+        self.buffer.push(' ');
+        push_quoted(&mut self.buffer, text);
         self.end_line()
     }
 
     fn end_line(&mut self) -> io::Result<()> {
-        self.line.push('\n');
+        self.buffer.push('\n');
         self.lines += 1;
-        if self.line.len() < WRITE_BYTES { Ok(()) } else { self.flush() }
+        if self.buffer.len() < WRITE_BYTES { Ok(()) } else { self.flush() }
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.out.write_all(self.line.as_bytes())?;
-        self.bytes += self.line.len() as u64;
-        self.crc = crc32(self.crc, self.line.as_bytes());
-        self.line.clear();
+        self.out.write_all(self.buffer.as_bytes())?;
+        self.bytes += self.buffer.len() as u64;
+        self.crc = crc32(self.crc, self.buffer.as_bytes());
+        self.buffer.clear();
         Ok(())
     }
 
@@ -160,7 +160,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
     fn finish(mut self) -> io::Result<(u64, u32)> {
         self.flush()?;
         let (lines, crc) = (self.lines + 1, self.crc);
-        self.line(format_args!("end lines={lines} crc={crc:08x}"))?;
+        self.write_line(format_args!("end lines={lines} crc={crc:08x}"))?;
         self.flush()?;
         self.out.flush()?;
         Ok((self.bytes, self.crc))
@@ -187,9 +187,9 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
         reader.with_line_number(restore.string(id, text))?;
     }
     for _ in 0..header.keys {
-        let (key, changed, values) = reader.item(read_list)?;
+        let (key, changed, value_count) = reader.item(read_key_line)?;
         reader.with_line_number(restore.key(key, changed))?;
-        for _ in 0..values {
+        for _ in 0..value_count {
             let value = reader.item(|tokens| {
                 tokens.literal("value")?;
                 read_text(tokens)
@@ -207,8 +207,8 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
         Ok((tokens.field("lines=")?, tokens.field("crc=")?))
     })?;
     if (lines, crc) != (reader.lines, reader.crc_before_line) {
-        let (counted, sum) = (reader.lines, reader.crc_before_line);
-        return reader.with_line_number(Err(format!("expected {counted} lines and the CRC-32 {sum:08x}")));
+        let (line_count, checksum) = (reader.lines, reader.crc_before_line);
+        return reader.with_line_number(Err(format!("expected {line_count} lines and the CRC-32 {checksum:08x}")));
     }
     reader.expect_eof()?;
     let Header { last, sum, .. } = header;
@@ -324,7 +324,7 @@ fn read_text(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
     Ok(Arc::from(&*text))
 }
 
-fn read_list(tokens: &mut Tokens) -> Result<(Arc<str>, EntryId, u64), TextError> {
+fn read_key_line(tokens: &mut Tokens) -> Result<(Arc<str>, EntryId, u64), TextError> {
     tokens.literal("key")?;
     Ok((read_key(tokens)?, tokens.field("changed=")?, tokens.field("values=")?))
 }

@@ -19,7 +19,7 @@ use crate::types::{ClusterId, Command, DiskId, Entry, KeyWrite, Names, Session, 
 struct History {
     store: Store,
     entries: Vec<Entry>,
-    answers: Vec<Applied>,
+    results: Vec<Applied>,
     last: EntryId,
     sum: u32,
 }
@@ -29,10 +29,10 @@ impl History {
         self.last = EntryId::new(self.last.index + 1, term);
         let entry = Entry { id: self.last, command };
         self.sum = chain_entry(self.sum, &entry);
-        let answer = self.store.apply(&entry);
+        let result = self.store.apply(&entry);
         self.entries.push(entry);
-        self.answers.push(answer);
-        answer
+        self.results.push(result);
+        result
     }
 
     fn snapshot(&self) -> (SnapshotMeta, String) {
@@ -42,7 +42,7 @@ impl History {
 
 fn encode(store: &Store, last: EntryId, sum: u32) -> (SnapshotMeta, String) {
     let mut text = Vec::new();
-    let meta = write(store, last, sum, &mut text).expect("a vector takes all");
+    let meta = write(store, last, sum, &mut text).expect("writing to a Vec cannot fail");
     (meta, String::from_utf8(text).expect("UTF-8"))
 }
 
@@ -87,11 +87,11 @@ fn example() -> History {
 }
 
 /// Returns a random valid command. Uses few sessions, so that retries and skipped sequence numbers are frequent.
-fn random_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Command {
+fn random_command(random: &mut Random, store: &Store, long_text: &Arc<str>) -> Command {
     let client = ClientId { born: random.below(store.last_applied() + 1), nonce: random.below(3) };
     let client = if random.one_in(3) { client } else { ClientId { born: 0, nonce: random.below(5) } };
-    let next = 1 + store.session_states().get(&client).map_or(0, |state| state.last_seq);
-    let seq = if random.one_in(4) { 1 + random.below(next + 1) } else { next };
+    let next_seq = 1 + store.session_states().get(&client).map_or(0, |state| state.last_seq);
+    let seq = if random.one_in(4) { 1 + random.below(next_seq + 1) } else { next_seq };
     let session = random.one_in(2).then_some(Session { client, seq });
     let text = |random: &mut Random| -> Arc<str> {
         let chars = ['a', ' ', '"', '\\', '\n', '\0', 'é', '…', '\u{202e}', '😀', '=', '@'];
@@ -103,13 +103,13 @@ fn random_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Comman
         1 => Command::Readmit { node: NodeId(1 + random.below(3)), disk: DiskId(random.next_u64()) },
         2..=4 => Command::Append { session, text: text(random) },
         5 | 6 => {
-            let (key, values) = ("long".into(), vec![long.clone()]);
+            let (key, values) = ("long".into(), vec![long_text.clone()]);
             let kind = if random.one_in(20) { WriteKind::Put } else { WriteKind::Append };
             Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
         }
-        draw => {
+        roll => {
             let key = ["a", "b", "log", "\"\n", "é", "zz"][random.below(6) as usize];
-            let kind = if draw < 10 && key != "log" { WriteKind::Put } else { WriteKind::Append };
+            let kind = if roll < 10 && key != "log" { WriteKind::Put } else { WriteKind::Append };
             let values: Vec<_> = (0..1 + random.below(3)).map(|_| text(random)).collect();
             Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
         }
@@ -117,11 +117,11 @@ fn random_command(random: &mut Random, store: &Store, long: &Arc<str>) -> Comman
 }
 
 fn random_history(random: &mut Random, entries: u64) -> History {
-    let long: Arc<str> = "x".repeat(MAX_TEXT_BYTES - 4).into();
+    let long_text: Arc<str> = "x".repeat(MAX_TEXT_BYTES - 4).into();
     let mut history = History::default();
     for _ in 0..entries {
         let term = history.last.term.max(1) + u64::from(random.one_in(20));
-        let command = random_command(random, &history.store, &long);
+        let command = random_command(random, &history.store, &long_text);
         history.add(term, command);
     }
     history
@@ -145,7 +145,7 @@ fn module_doc_example_is_valid() {
     let documented: String = lines.map(|line| format!("{line}\n")).collect();
     let history = example();
     let (meta, text) = history.snapshot();
-    assert_eq!(documented, text, "the head must show:\n{text}");
+    assert_eq!(documented, text, "the module doc must show:\n{text}");
     assert_eq!((meta.last, meta.sum), (EntryId::new(12, 4), history.sum));
     assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
     assert_eq!(read_all(text.as_bytes()), Ok((meta, history.store)));
@@ -173,24 +173,24 @@ fn random_stores_round_trip() {
 #[test]
 fn restored_store_behaves_like_the_original() {
     let mut random = Random::from_seed(12);
-    let mut seen = [0; 6];
+    let mut counts = [0; 6];
     for _ in 0..cases(8) {
         let entries = 1 + random.below(800);
         let history = random_history(&mut random, entries);
-        let cut = random.below(entries + 1) as usize;
+        let prefix_len = random.below(entries + 1) as usize;
         let mut before = Store::new();
-        for entry in &history.entries[..cut] {
+        for entry in &history.entries[..prefix_len] {
             before.apply(entry);
         }
-        let last = history.entries[..cut].last().map_or(EntryId::ZERO, |entry| entry.id);
+        let last = history.entries[..prefix_len].last().map_or(EntryId::ZERO, |entry| entry.id);
         let (_, text) = encode(&before, last, 5);
-        let (_, mut store) = read_all(text.as_bytes()).expect("it was written so");
-        for (entry, answer) in history.entries.iter().zip(&history.answers).skip(cut) {
-            assert_eq!(store.apply(entry), *answer, "{entry:?}");
-            let before_cut = |id: &EntryId| id.index <= cut as u64 && cut > 0;
-            seen[match answer {
-                Applied::Repeated(id) if before_cut(id) => 0,
-                Applied::Full { id } if before_cut(id) => 1,
+        let (_, mut store) = read_all(text.as_bytes()).expect("a valid snapshot");
+        for (entry, result) in history.entries.iter().zip(&history.results).skip(prefix_len) {
+            assert_eq!(store.apply(entry), *result, "{entry:?}");
+            let in_snapshot = |id: &EntryId| id.index <= prefix_len as u64 && prefix_len > 0;
+            counts[match result {
+                Applied::Repeated(id) if in_snapshot(id) => 0,
+                Applied::Full { id } if in_snapshot(id) => 1,
                 Applied::Gap { expected } if *expected > 1 => 2,
                 Applied::Full { .. } => 3,
                 Applied::Readmitted(_) => 4,
@@ -200,7 +200,7 @@ fn restored_store_behaves_like_the_original() {
         assert!(store == history.store);
         assert_eq!(store.identity(), history.store.identity());
     }
-    assert!(seen.iter().all(|count| *count > cases(1)), "the histories are too tame: {seen:?}");
+    assert!(counts.iter().all(|count| *count > cases(1)), "some kinds of result are too rare: {counts:?}");
 }
 
 /// Exceeds both the session limit and the number of cached results per session.
@@ -217,7 +217,7 @@ fn evicted_sessions_stay_evicted() {
         history.add(2, append(Some(Session { client, seq: 1 }), "x"));
     }
     let (meta, text) = history.snapshot();
-    let (read_meta, mut store) = read_all(text.as_bytes()).expect("it was written so");
+    let (read_meta, mut store) = read_all(text.as_bytes()).expect("a valid snapshot");
     assert_eq!((read_meta, &store), (meta, &history.store));
     assert!(store.evicted_through() > 0 && store.session_states().len() == MAX_SESSIONS);
     let id = EntryId::new(meta.last.index + 1, 3);
@@ -233,26 +233,26 @@ fn evicted_sessions_stay_evicted() {
 fn any_changed_byte_is_detected() {
     let (_, text) = example().snapshot();
     let mut bytes = text.into_bytes();
-    for at in 0..bytes.len() {
-        let original = bytes[at];
+    for i in 0..bytes.len() {
+        let original = bytes[i];
         // With `CASES=20` the test tries all 255 other values of the byte.
-        for other in 1..=cases(13).min(255) {
-            bytes[at] = original ^ (other as u8).reverse_bits();
-            assert!(read_all(&bytes).is_err(), "byte {at} is {} instead of {original}", bytes[at]);
+        for mask in 1..=cases(13).min(255) {
+            bytes[i] = original ^ (mask as u8).reverse_bits();
+            assert!(read_all(&bytes).is_err(), "byte {i} is {} instead of {original}", bytes[i]);
         }
-        bytes[at] = original;
-        assert!(read_all(&bytes[..at]).is_err(), "cut off at {at}");
-        let mut without = bytes.clone();
-        without.remove(at);
-        assert!(read_all(&without).is_err(), "without byte {at}");
-        for more in [original, b'\n', b' ', b'0', 0] {
-            let mut with = bytes.clone();
-            with.insert(at, more);
-            assert!(read_all(&with).is_err(), "one more at {at}");
+        bytes[i] = original;
+        assert!(read_all(&bytes[..i]).is_err(), "cut off at {i}");
+        let mut shorter = bytes.clone();
+        shorter.remove(i);
+        assert!(read_all(&shorter).is_err(), "without byte {i}");
+        for extra in [original, b'\n', b' ', b'0', 0] {
+            let mut longer = bytes.clone();
+            longer.insert(i, extra);
+            assert!(read_all(&longer).is_err(), "extra byte at {i}");
         }
     }
-    for more in ["\n", " ", "end", "snapshot 1\n"] {
-        assert!(read_all(&[&bytes, more.as_bytes()].concat()).is_err(), "{more:?} after the end");
+    for extra in ["\n", " ", "end", "snapshot 1\n"] {
+        assert!(read_all(&[&bytes, extra.as_bytes()].concat()).is_err(), "{extra:?} after the end");
     }
 }
 
@@ -262,10 +262,10 @@ fn any_changed_byte_is_detected() {
 fn encoding_is_canonical() {
     let (_, text) = example().snapshot();
     let mut accepted = 0;
-    for at in 0..text.len() {
-        let (before, after) = (&text[..at], &text[at + 1..]);
-        let others = "0123456789 @\"\\=-ag\n".chars().map(|letter| format!("{before}{letter}{after}"));
-        for changed in others.chain([format!("{before}{after}"), format!("{before}{}", &text[at - at.min(1)..])]) {
+    for i in 0..text.len() {
+        let (before, after) = (&text[..i], &text[i + 1..]);
+        let edits = "0123456789 @\"\\=-ag\n".chars().map(|letter| format!("{before}{letter}{after}"));
+        for changed in edits.chain([format!("{before}{after}"), format!("{before}{}", &text[i - i.min(1)..])]) {
             let changed = with_valid_checksum(&changed);
             if let Ok((meta, store)) = read_all(changed.as_bytes()) {
                 accepted += usize::from(changed != text);
@@ -273,7 +273,7 @@ fn encoding_is_canonical() {
             }
         }
     }
-    assert!(accepted > 100, "only {accepted} were other snapshots");
+    assert!(accepted > 100, "only {accepted} edits gave a different valid snapshot");
 }
 
 #[test]
@@ -318,25 +318,25 @@ fn impossible_states_are_rejected() {
         assert_eq!(text.matches(from).count(), 1, "{from:?} in\n{text}");
         let changed = with_valid_checksum(&text.replacen(from, to, 1));
         match read_all(changed.as_bytes()) {
-            Ok(_) => panic!("{to:?} was taken instead of {from:?}"),
+            Ok(_) => panic!("{to:?} was accepted instead of {from:?}"),
             Err(error) => assert!(error.contains(expected), "{to:?}: {error}"),
         }
     }
-    let twice = |line: &str, count: &str, more: &str| {
-        let twice = text.replacen(line, &format!("{line}{line}"), 1).replacen(count, more, 1);
-        assert!(twice.len() == text.len() + line.len());
-        read_all(with_valid_checksum(&twice).as_bytes()).err().unwrap_or_default()
+    let duplicate = |line: &str, old_count: &str, new_count: &str| {
+        let edited = text.replacen(line, &format!("{line}{line}"), 1).replacen(old_count, new_count, 1);
+        assert!(edited.len() == text.len() + line.len());
+        read_all(with_valid_checksum(&edited).as_bytes()).err().unwrap_or_default()
     };
-    let node = twice("disk node_3 disk=77aa01c2d4e5f607 since=11@4\n", "disks=2", "disks=3");
+    let node = duplicate("disk node_3 disk=77aa01c2d4e5f607 since=11@4\n", "disks=2", "disks=3");
     assert!(node.contains("node_3 is out of order"), "{node}");
-    let session = twice("session 1-00c0ffee00c0ffee last=2 used=12 2@1 7@3\n", "sessions=1", "sessions=2");
+    let session = duplicate("session 1-00c0ffee00c0ffee last=2 used=12 2@1 7@3\n", "sessions=1", "sessions=2");
     assert!(session.contains("session 1-00c0ffee00c0ffee is out of order"), "{session}");
     let line = "session 1-00c0ffee00c0ffee last=2 used=12 2@1 7@3\n";
-    let both = text.replacen(line, &format!("{line}session 4-0000000000000000 last=1 used=12 9@3\n"), 1);
-    let both = read_all(with_valid_checksum(&both.replacen("sessions=1", "sessions=2", 1)).as_bytes())
+    let edited = text.replacen(line, &format!("{line}session 4-0000000000000000 last=1 used=12 9@3\n"), 1);
+    let error = read_all(with_valid_checksum(&edited.replacen("sessions=1", "sessions=2", 1)).as_bytes())
         .err()
         .unwrap_or_default();
-    assert!(both.contains("were both used last at 12"), "{both}");
+    assert!(error.contains("were both used last at 12"), "{error}");
 }
 
 /// Strings and lists at their size limits are accepted, and larger ones are rejected.
@@ -355,14 +355,14 @@ fn size_limits_are_enforced() {
     let longer = text.replacen("string 1@1 \"", "string 1@1 \"x", 1);
     let error = read_all(with_valid_checksum(&longer).as_bytes()).err().unwrap_or_default();
     assert_eq!(error, "line 2 of the snapshot: the string has 65537 bytes, at most 65536 are allowed");
-    let endless = text.replacen("string 1@1 \"", &format!("string 1@1 \"{}", "x".repeat(MAX_LINE_BYTES)), 1);
-    let error = read_all(endless.as_bytes()).err().unwrap_or_default();
+    let too_long = text.replacen("string 1@1 \"", &format!("string 1@1 \"{}", "x".repeat(MAX_LINE_BYTES)), 1);
+    let error = read_all(too_long.as_bytes()).err().unwrap_or_default();
     assert_eq!(error, "line 2 of the snapshot: the line is longer than 1048576 bytes");
-    let group = text.replacen("string 1@1 ", "string 2@1 ", 1);
-    let error = read_all(with_valid_checksum(&group).as_bytes()).err().unwrap_or_default();
+    let merged = text.replacen("string 1@1 ", "string 2@1 ", 1);
+    let error = read_all(with_valid_checksum(&merged).as_bytes()).err().unwrap_or_default();
     assert!(error.contains("entry 2@1 has more than 1024 strings or 65536 bytes"), "{error}");
 
-    let list = |values: usize, value: &str| {
+    let load = |values: usize, value: &str| {
         let mut text = format!(
             "snapshot 2 last=9@1 sum=00000000 evicted=0 clusters=0 disks=0 strings=0 keys=1 sessions=0\nkey \"a\" changed=9@1 \
              values={values}\n"
@@ -370,12 +370,12 @@ fn size_limits_are_enforced() {
         text.extend((0..values).map(|_| format!("value \"{value}\"\n")));
         read_all(with_valid_checksum(&(text + "end\n")).as_bytes()).map(|_| ())
     };
-    assert_eq!(list(64 * 1024, ""), Ok(()));
+    assert_eq!(load(64 * 1024, ""), Ok(()));
     assert!(
-        list(64 * 1024 + 1, "").is_err_and(|error| error.starts_with("line 65539 of the snapshot: the list of \"a\""))
+        load(64 * 1024 + 1, "").is_err_and(|error| error.starts_with("line 65539 of the snapshot: the list of \"a\""))
     );
-    assert_eq!(list(16, &"x".repeat(64 * 1024)), Ok(()));
-    assert!(list(17, &"x".repeat(64 * 1024)).is_err_and(|error| error.contains("1048576 bytes")));
+    assert_eq!(load(16, &"x".repeat(64 * 1024)), Ok(()));
+    assert!(load(17, &"x".repeat(64 * 1024)).is_err_and(|error| error.contains("1048576 bytes")));
 }
 
 #[test]
@@ -383,7 +383,7 @@ fn a_failed_write_is_an_error() {
     let history = example();
     let len = history.snapshot().1.len();
     for capacity in 0..=len {
-        let written = write(&history.store, history.last, history.sum, &mut &mut vec![0; capacity][..]);
-        assert_eq!(written.is_ok(), capacity == len, "{capacity} of {len} bytes");
+        let result = write(&history.store, history.last, history.sum, &mut &mut vec![0; capacity][..]);
+        assert_eq!(result.is_ok(), capacity == len, "{capacity} of {len} bytes");
     }
 }

@@ -81,9 +81,9 @@ mod tests {
     fn chunks_act_as_one_list_and_clones_are_independent() {
         let (mut strings, mut expected, mut copies) = (LogStrings::default(), Vec::new(), Vec::new());
         // Entries with odd indexes add three strings each, and the others add none.
-        for at in 0..2 * CHUNK_LEN as u64 + 10 {
-            let string: Item = (EntryId::new(at / 3 * 2 + 1, 1), at.to_string().into());
-            if at as usize % CHUNK_LEN < 2 || at as usize % CHUNK_LEN > CHUNK_LEN - 2 {
+        for i in 0..2 * CHUNK_LEN as u64 + 10 {
+            let string: Item = (EntryId::new(i / 3 * 2 + 1, 1), i.to_string().into());
+            if i as usize % CHUNK_LEN < 2 || i as usize % CHUNK_LEN > CHUNK_LEN - 2 {
                 copies.push((strings.clone(), expected.clone()));
             }
             strings.push(string.0, string.1.clone());

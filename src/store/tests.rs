@@ -27,12 +27,12 @@ impl Fixture {
         assert_eq!(self.apply(Command::Names(names.into())), Applied::Noop);
     }
 
-    fn next(&self) -> EntryId {
+    fn next_id(&self) -> EntryId {
         EntryId::new(self.store.last_applied() + 1, 1)
     }
 
     fn apply(&mut self, command: Command) -> Applied {
-        let entry = Entry { id: self.next(), command };
+        let entry = Entry { id: self.next_id(), command };
         self.store.apply(&entry)
     }
 
@@ -90,17 +90,17 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     // A retry and an out-of-order request refresh the first two sessions, so the third is the least recently used.
     fixture.append(clients[0], 1);
     fixture.append(clients[1], 9);
-    let third_used = 3;
+    let third_index = 3;
     let newcomer = fixture.new_client(u64::MAX);
     assert!(matches!(fixture.append(newcomer, 1), Applied::Ok(_)));
-    assert_eq!(fixture.store.evicted_through(), third_used);
+    assert_eq!(fixture.store.evicted_through(), third_index);
     assert!(matches!(fixture.append(clients[0], 1), Applied::Repeated(_)));
     assert!(matches!(fixture.append(clients[1], 2), Applied::Ok(_)));
     assert_eq!(fixture.append(clients[2], 2), Applied::Expired);
     assert!(matches!(fixture.append(clients[3], 2), Applied::Ok(_)));
     // An evicted session was last used after its `born`, and at or before `evicted_through`. A session with
     // `born == evicted_through` therefore cannot have been evicted, and is accepted as new.
-    assert!(matches!(fixture.append(ClientId { born: third_used, nonce: 5 }, 1), Applied::Ok(_)));
+    assert!(matches!(fixture.append(ClientId { born: third_index, nonce: 5 }, 1), Applied::Ok(_)));
 }
 
 /// Returns how many whole entries fit on one page. The first entry always fits.
@@ -133,7 +133,7 @@ fn pages_respect_limits_and_point_to_the_next_page() {
         }
         for (key, from) in ["a", "log"].into_iter().flat_map(|key| (0..=all_strings.len()).map(move |from| (key, from)))
         {
-            let page = fixture.store.get(key, from as u64 + 1, count, bytes).expect("it is there");
+            let page = fixture.store.get(key, from as u64 + 1, count, bytes).expect("the key exists");
             let end = from + count_fitting(&one_by_one[from..], count, bytes);
             let texts: Vec<&str> = page.values.iter().map(|text| &**text).collect();
             assert_eq!(
@@ -144,8 +144,8 @@ fn pages_respect_limits_and_point_to_the_next_page() {
             assert_eq!((page.total, page.changed.index), (8, if key == "a" { 6 } else { 5 }));
         }
     }
-    assert_eq!(fixture.store.strings_from(20, 9, 99).next, 20, "who waits for 20 is not sent back");
-    assert_eq!(fixture.store.get("a", 20, 9, 99).map(|page| page.next), Some(20), "the list was longer before");
+    assert_eq!(fixture.store.strings_from(20, 9, 99).next, 20, "`next` never moves backwards");
+    assert_eq!(fixture.store.get("a", 20, 9, 99).map(|page| page.next), Some(20), "`from` is past the end");
     assert_eq!(fixture.store.get("a", 0, 1, 99).map(|page| page.next), Some(2));
 }
 
@@ -169,7 +169,7 @@ fn put_replaces_and_append_extends_or_creates() {
     let mut fixture = Fixture::default();
     assert_eq!(fixture.list("a"), None);
     assert_eq!(fixture.write(Append, "a", &["cat", "dog"]), ok(1));
-    assert_eq!(fixture.list("a"), Some((owned(&["cat", "dog"]), 1)), "append to a missing key is put");
+    assert_eq!(fixture.list("a"), Some((owned(&["cat", "dog"]), 1)), "append creates a missing key");
     assert_eq!(fixture.write(Append, "a", &["cat"]), ok(2));
     assert_eq!(fixture.list("a"), Some((owned(&["cat", "dog", "cat"]), 2)));
     assert_eq!(fixture.write(Put, "a", &["x"]), ok(3));
@@ -190,7 +190,7 @@ fn the_labs_log_is_the_list_of_one_key() {
     assert_eq!((fixture.list("log"), fixture.store.keys_len()), (None, 0));
     fixture.append_without_session("one");
     assert_eq!(fixture.write(WriteKind::Append, "log", &["two", "three"]), ok(2));
-    assert_eq!(fixture.write(WriteKind::Put, "log", &["four"]), ok(3), "it only grows");
+    assert_eq!(fixture.write(WriteKind::Put, "log", &["four"]), ok(3), "a put appends");
     fixture.write(WriteKind::Put, "b", &["x"]);
     assert_eq!(fixture.list("log"), Some((owned(&["one", "two", "three", "four"]), 3)));
     let indexes: Vec<Index> = fixture.store.strings().iter().map(|(id, _)| id.index).collect();
@@ -217,7 +217,7 @@ fn keys_are_sorted_and_include_the_log_key() {
     assert_eq!(page(&fixture, None, 2), ("a=2 lof=1".into(), Some("log".into())));
     assert_eq!(page(&fixture, Some("log"), 1), ("log=1".into(), Some("log2".into())));
     assert_eq!(page(&fixture, Some("log2"), 2), ("log2=3 m=0".into(), Some("z".into())));
-    assert_eq!(page(&fixture, Some("b"), 0), ("lof=1".into(), Some("log".into())), "one always");
+    assert_eq!(page(&fixture, Some("b"), 0), ("lof=1".into(), Some("log".into())), "at least one key");
     assert_eq!(page(&fixture, Some("zz"), 10), (String::new(), None));
 }
 
@@ -229,10 +229,10 @@ fn full_list_rejects_appends_until_replaced() {
         assert!(matches!(fixture.write(WriteKind::Append, "a", &[&long]), Applied::Ok(_)));
     }
     let full = |index| Applied::Full { id: EntryId::new(index, 1) };
-    assert_eq!(fixture.write(WriteKind::Append, "a", &["12345678901234567"]), full(17), "one byte too much");
+    assert_eq!(fixture.write(WriteKind::Append, "a", &["12345678901234567"]), full(17), "one byte too many");
     assert_eq!(fixture.write(WriteKind::Append, "a", &["123456789012", "34", "56"]), ok(18), "exactly full");
     assert_eq!(fixture.write(WriteKind::Append, "a", &["x"]), full(19));
-    assert_eq!(fixture.write(WriteKind::Append, "a", &[""]), ok(20), "no byte more");
+    assert_eq!(fixture.write(WriteKind::Append, "a", &[""]), ok(20), "an empty string fits");
     assert_eq!(fixture.list("a").map(|(values, changed)| (values.len(), changed)), Some((20, 20)));
     fixture.write(WriteKind::Put, "a", &["y"]);
     assert_eq!(fixture.write(WriteKind::Append, "a", &["x"]), ok(22));
@@ -240,7 +240,7 @@ fn full_list_rejects_appends_until_replaced() {
     for _ in 0..64 {
         fixture.write(WriteKind::Append, "b", &[""; MAX_VALUES]);
     }
-    let next = fixture.next().index;
+    let next = fixture.next_id().index;
     assert_eq!(fixture.write(WriteKind::Append, "b", &[""]), full(next));
     assert_eq!(fixture.list("b").map(|(values, changed)| (values.len(), changed)), Some((MAX_LIST_VALUES, next - 1)));
     for _ in 0..17 {
@@ -257,31 +257,28 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
         lists += 1;
     }
     let list_size = memory_size("list 100", MAX_VALUES, 0);
-    assert!(
-        lists.abs_diff(MAX_KEPT_BYTES / list_size) <= 1,
-        "{lists} lists of strings without text weigh {list_size} each"
-    );
+    assert!(lists.abs_diff(MAX_KEPT_BYTES / list_size) <= 1, "{lists} lists of empty strings, {list_size} bytes each");
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(is_full(fixture.write(WriteKind::Append, "list 1", &empty)));
     let client = fixture.new_client(7);
     let session = Some(Session { client, seq: 1 });
     assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)));
     fixture.write(WriteKind::Put, "list 1", &[]);
-    assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)), "a retry hears the same");
+    assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)), "a retry is rejected");
     assert!(matches!(fixture.write(WriteKind::Put, "another", &empty[..MAX_VALUES - 8]), Applied::Ok(_)));
     let total =
         fixture.store.lists.iter().map(|(key, list)| memory_size(key, list.values.len(), list.bytes)).sum::<usize>();
     assert_eq!(fixture.store.memory_bytes, total);
-    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the lab's log goes on");
+    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the lab's log is exempt");
 }
 
 #[test]
 fn number_of_keys_is_limited() {
     let mut fixture = Fixture::with_cluster_id();
     fixture.put_keys(MAX_KEYS, 1);
-    let refused = fixture.write(WriteKind::Append, "one more", &["x"]);
-    assert!(matches!(refused, Applied::Full { .. }) && refused.to_string().contains("65536 keys"), "{refused}");
-    assert!(matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_)), "a key that is there goes on");
+    let result = fixture.write(WriteKind::Append, "one more", &["x"]);
+    assert!(matches!(result, Applied::Full { .. }) && result.to_string().contains("65536 keys"), "{result}");
+    assert!(matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_)), "existing keys still work");
 }
 
 /// Old releases (data format 1) had no store-wide limits, and set no cluster id. The limits therefore apply only once
@@ -319,20 +316,20 @@ fn rejected_append_consumes_its_sequence_number() {
     }
     let client = fixture.new_client(7);
     let session = |seq| Some(Session { client, seq });
-    let full = Applied::Full { id: fixture.next() };
+    let full = Applied::Full { id: fixture.next_id() };
     assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full);
     assert!(
         matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Ok(_)),
-        "what follows goes on"
+        "the next request is accepted"
     );
-    assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "though there is room now");
+    assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "despite free space");
     assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Repeated(_)));
     assert_eq!(fixture.list("a").map(|(values, _)| values), Some(owned(&["y"])));
     for seq in 3..3 + SESSION_ANSWERS as u64 {
         fixture.append(client, seq);
     }
     let forgotten = fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]);
-    assert_eq!(forgotten, Applied::Forgotten, "with the session's other old answers");
+    assert_eq!(forgotten, Applied::Forgotten, "the cached result was dropped");
     assert!(fixture.store.session_states()[&client].full.is_empty());
 }
 
