@@ -32,29 +32,29 @@ impl Claim {
     #[doc(hidden)]
     pub fn to_sentence(&self) -> String {
         let never = if self.never { " never" } else { "" };
-        let subject = match &self.by {
-            Subject::Judge(property) => return format!("the run{never} violated \"{property}\""),
+        let subject = match &self.subject {
+            Subject::Run(property) => return format!("the run{never} violated \"{property}\""),
             Subject::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
             Subject::Nodes(nodes) => join_with_and(nodes) + never,
             Subject::Client => format!("the client{never}"),
         };
         let (term_suffix, words) = match &self.words[..] {
             [Word::Term(term), rest @ ..] => (format!(" in term {term}"), rest),
-            all => (String::new(), all),
+            words => (String::new(), words),
         };
-        let values = words.iter().map(|word| match word {
+        let pairs = words.iter().map(|word| match word {
             Word::Entry(id) => ("$", id.to_string()),
             Word::Text(text) => ("$", quote(text)),
             Word::Term(term) => ("t", format!("t{term}")),
             Word::Other(other) => (if word.kind() == "node_1" { "%" } else { other }, other.clone()),
         });
-        let (pattern, values): (Vec<&str>, Vec<String>) = values.unzip();
-        let Some((_, phrase)) = PHRASES.iter().find(|(known, _)| *known == pattern.join(" ")) else {
+        let (pattern, values): (Vec<&str>, Vec<String>) = pairs.unzip();
+        let Some((_, phrase)) = PHRASES.iter().find(|(key, _)| *key == pattern.join(" ")) else {
             return format!("{subject} logged {}{term_suffix}", values.join(" "));
         };
         // Replace each placeholder in the phrase with the claim's word at the same placeholder in the pattern.
-        let value = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
-        let phrase: Vec<&str> = phrase.split(' ').map(|word| value(word).map_or(word, |i| &values[i])).collect();
+        let position_of = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
+        let phrase: Vec<&str> = phrase.split(' ').map(|word| position_of(word).map_or(word, |i| &values[i])).collect();
         format!("{subject} {}{term_suffix}", phrase.join(" "))
     }
 }

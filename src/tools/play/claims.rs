@@ -68,7 +68,7 @@ const MAX_WORDS: usize = 20;
 pub struct Claim {
     /// True for `never`, false for `see`.
     never: bool,
-    by: Subject,
+    subject: Subject,
     words: Vec<Word>,
 }
 
@@ -80,7 +80,7 @@ enum Subject {
     Nodes(Vec<NodeId>),
     Client,
     /// The whole run, which is checked for a violation of this property.
-    Judge(Property),
+    Run(Property),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,24 +118,24 @@ impl ReadClaim for Claim {
         let (before, after) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let is_name = |word: &str| number(word).is_some() || node_id(word).is_some();
-        let (by, text) = match names[..] {
+        let (subject, text) = match names[..] {
             ["*"] => (Subject::Nodes(members.all()), after),
             ["client"] => (Subject::Client, after),
             ["judge"] => {
-                return Ok(Claim { never, by: Subject::Judge(judge::property(after.trim())?), words: Vec::new() });
+                return Ok(Claim { never, subject: Subject::Run(judge::property(after.trim())?), words: Vec::new() });
             }
             [first, ..] if is_name(first) => (Subject::Nodes(members.some_nodes(&names)?), after),
             _ => (Subject::AnyNode, text),
         };
         let words = words(text).filter(|word| !FILLER_WORDS.contains(word));
-        let parser = WordParser { is_client: by == Subject::Client, members, strings };
-        let words = words.map(|word| parser.read(word)).collect::<Result<Vec<_>, _>>()?;
+        let parser = WordParser { is_client: subject == Subject::Client, members, strings };
+        let words = words.map(|word| parser.parse(word)).collect::<Result<Vec<_>, _>>()?;
         match words.len() {
             0 => return Err("expected words from a log line, like: see 1: LEADER STATE".to_string()),
             1..=MAX_WORDS => {}
             _ => return Err(format!("a claim has at most {MAX_WORDS} words")),
         }
-        let claim = Claim { never, by, words };
+        let claim = Claim { never, subject, words };
         claim.validate()?;
         Ok(claim)
     }
@@ -145,7 +145,7 @@ impl Claim {
     /// Returns an error if no line can ever contain these words in this order.
     fn validate(&self) -> Result<(), String> {
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
-        let is_client = self.by == Subject::Client;
+        let is_client = self.subject == Subject::Client;
         // Upper-case `LEADER` matches the role column. Lower-case `leader` matches a word in the message, where it
         // often refers to another node. Without a topic or `->`, it is probably a mistake.
         if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
@@ -153,7 +153,7 @@ impl Claim {
         }
         let formats: Vec<String> = match is_client {
             true => {
-                REQUESTS.iter().flat_map(|request| REPLIES.map(|answer| format!("{request} values {answer}"))).collect()
+                REQUESTS.iter().flat_map(|request| REPLIES.map(|reply| format!("{request} values {reply}"))).collect()
             }
             // Without a topic, only the columns can match. `LEADER t1` is invalid: the term comes before the role.
             false if kinds.iter().all(|kind| is_column(kind)) => vec![format!("{COLUMNS} values")],
@@ -162,12 +162,12 @@ impl Claim {
         if formats.iter().any(|format| matches_format(format, &kinds, is_client)) {
             return Ok(());
         }
-        let shared_words =
+        let count_shared =
             |format: &&String| kinds.iter().filter(|kind| format.split(' ').any(|word| word == **kind)).count();
         let source = if is_client { "a client receives" } else { "a node prints" };
         let nearest = formats
             .iter()
-            .max_by_key(shared_words)
+            .max_by_key(count_shared)
             .map_or("", |format| format)
             .replace("values", "\"SET 5\"")
             .replace("entry", "2@1");
@@ -191,7 +191,7 @@ impl Claim {
 
     /// Returns true for a `judge:` claim, which runs the safety checker.
     pub fn asks_judge(&self) -> bool {
-        matches!(self.by, Subject::Judge(_))
+        matches!(self.subject, Subject::Run(_))
     }
 
     /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
@@ -201,50 +201,50 @@ impl Claim {
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
         entries: &Entries,
     ) -> Finding {
-        if let Subject::Judge(property) = self.by {
+        if let Subject::Run(property) = self.subject {
             let events = run.filter_map(|(index, event, _)| Some((index, event?)));
             return match judge::first_violation(property, events) {
                 None if self.never => Finding::Holds(Vec::new()),
                 None => Finding::Kept(property),
-                Some((lines, why)) if self.never => Finding::Broken(lines, why),
+                Some((lines, reason)) if self.never => Finding::Broken(lines, reason),
                 Some((lines, _)) => Finding::Holds(lines),
             };
         }
         // The nodes that still lack a matching line. `None` stands for any node, or for the client.
-        let mut missing = match &self.by {
+        let mut missing = match &self.subject {
             Subject::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
-            Subject::AnyNode | Subject::Client | Subject::Judge(_) => vec![None],
+            Subject::AnyNode | Subject::Client | Subject::Run(_) => vec![None],
         };
         let queries: Vec<Sought> = self.words.iter().map(|word| word.query(entries)).collect();
         // Returns the item of that list that a line counts for, or `None` if the claim does not apply to the line.
-        let by = |event: Option<&Event>| match (&self.by, event) {
+        let source_of = |event: Option<&Event>| match (&self.subject, event) {
             (Subject::AnyNode, Some(_)) | (Subject::Client, None) => Some(None),
             (Subject::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
             _ => None,
         };
         let words = || self.words.iter().zip(&queries);
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).filter(|kind| !is_column(kind)).collect();
-        let mut found = Vec::new();
+        let mut evidence = Vec::new();
         for (index, event, text) in run.clone() {
-            let Some(by) = by(event) else { continue };
+            let Some(source) = source_of(event) else { continue };
             if !topic_can_match(&kinds, event, text) || !words().all(matcher(event, text, entries)) {
                 continue;
             }
             if self.never {
                 return Finding::Came(index);
             }
-            if let Some(position) = missing.iter().position(|node| *node == by) {
+            if let Some(position) = missing.iter().position(|node| *node == source) {
                 missing.remove(position);
-                found.push(index);
+                evidence.push(index);
             }
         }
-        let Some(missing) = missing.first().filter(|_| !self.never) else { return Finding::Holds(found) };
+        let Some(missing) = missing.first().filter(|_| !self.never) else { return Finding::Holds(evidence) };
         // Find the closest line. Entry ids and strings count double, because they identify what the claim is about.
         let weight = |(word, _): (&Word, &Sought)| if matches!(word, Word::Entry(_) | Word::Text(_)) { 2 } else { 1 };
-        let subject_lines = run.filter(|(_, event, _)| by(*event) == Some(*missing));
+        let subject_lines = run.filter(|(_, event, _)| source_of(*event) == Some(*missing));
         let scored = subject_lines.map(|(index, event, text)| {
-            let mut find = matcher(event, text, entries);
-            (words().filter(|word| find(*word)).map(weight).sum::<u32>(), index)
+            let mut matches_word = matcher(event, text, entries);
+            (words().filter(|word| matches_word(*word)).map(weight).sum::<u32>(), index)
         });
         let nearest = scored.max().filter(|(score, _)| *score > 0).map(|(_, index)| index);
         Finding::Missing { by: *missing, nearest }
@@ -282,13 +282,13 @@ fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) ->
             }
             found
         };
-        let is_column = in_columns;
+        let is_term_column = in_columns;
         in_columns &= word.kind() == "node_1";
         match (word, event) {
             (Word::Entry(id), Some(event)) => entries.is_about(event, *id),
             (Word::Text(_), Some(event)) => entries.has(event, query),
             // A term at the start or after the node matches the TERM column. A later one matches the line's message.
-            (Word::Term(term), Some(event)) if is_column => event.term == *term,
+            (Word::Term(term), Some(event)) if is_term_column => event.term == *term,
             (Word::Entry(id), None) => consume(&id.to_string()),
             (Word::Text(text), None) => consume(&quote(text)),
             (Word::Term(term), _) => consume(&format!("t{term}")),
@@ -300,13 +300,13 @@ fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) ->
 impl Finding {
     /// Returns the lines that decide the claim, or else the closest line.
     pub fn lines(&self) -> impl Iterator<Item = usize> {
-        let (proof, line) = match self {
+        let (evidence, line) = match self {
             Finding::Holds(lines) | Finding::Broken(lines, _) => (&lines[..], None),
             Finding::Missing { nearest, .. } => (&[][..], *nearest),
             Finding::Kept(_) => (&[][..], None),
             Finding::Came(line) => (&[][..], Some(*line)),
         };
-        proof.iter().copied().chain(line)
+        evidence.iter().copied().chain(line)
     }
 
     /// Returns the reason why the claim fails, or `None` if it holds. `text` looks up a line by its index.
@@ -320,7 +320,7 @@ impl Finding {
             }
             Finding::Came(line) => Some(format!("found a matching line: {}", text(*line))),
             Finding::Kept(property) => Some(format!("nothing breaks {}", property.short())),
-            Finding::Broken(_, why) => Some(why.clone()),
+            Finding::Broken(_, reason) => Some(reason.clone()),
         }
     }
 }
@@ -357,7 +357,7 @@ impl Word {
 /// and entry ids may appear anywhere.
 fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
     let mut rest = format.split(' ').peekable();
-    let mut has = |kind: &str| {
+    let mut consume = |kind: &str| {
         let is_value = matches!(kind, "text" | "entry");
         if is_value && !values_in_order {
             return format.contains("values");
@@ -371,7 +371,7 @@ fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
             }
         }
     };
-    kinds.iter().all(|kind| has(kind))
+    kinds.iter().all(|kind| consume(kind))
 }
 
 /// Returns the keywords allowed in a claim about a node, or about a client if `is_client` is set. Roles, numbers and
@@ -395,49 +395,49 @@ struct WordParser<'a> {
 }
 
 impl WordParser<'_> {
-    fn known(&self) -> &[Arc<str>] {
+    fn known_strings(&self) -> &[Arc<str>] {
         self.strings.unwrap_or_default()
     }
 
-    fn string(&self, string: &str) -> Option<Word> {
-        self.known().iter().find(|known| ***known == *string).cloned().map(Word::Text)
+    fn find_string(&self, string: &str) -> Option<Word> {
+        self.known_strings().iter().find(|known| ***known == *string).cloned().map(Word::Text)
     }
 
-    fn read(&self, word: &str) -> Result<Word, String> {
+    fn parse(&self, word: &str) -> Result<Word, String> {
         let word = word.trim_end_matches([':', ',']);
         if word.starts_with('"') {
             let string = Tokens::new(word).string("the string").map_err(error_text)?;
             if self.strings.is_none() {
                 return Ok(Word::Text(string.into()));
             }
-            return self.string(&string).ok_or_else(|| {
-                let suggestion = nearest(&string, self.known().iter().map(|known| &**known));
+            return self.find_string(&string).ok_or_else(|| {
+                let suggestion = nearest(&string, self.known_strings().iter().map(|known| &**known));
                 let help = suggestion
                     .map_or("append it first".to_string(), |suggestion| format!("did you mean {}?", quote(suggestion)));
                 format!("the string {word} does not appear earlier in the story; {help}")
             });
         }
         let roles = Role::ALL.iter().flat_map(|role| [role.column(), role.name()]);
-        let known: Vec<&str> = fixed_words(self.is_client).into_iter().chain(roles).collect();
-        let read = Word::parse(word);
+        let keywords: Vec<&str> = fixed_words(self.is_client).into_iter().chain(roles).collect();
+        let parsed = Word::parse(word);
         if node_id(word).is_some() {
             self.members.node(word)?;
-        } else if matches!(read, Word::Other(_)) && !known.contains(&word) {
+        } else if matches!(parsed, Word::Other(_)) && !keywords.contains(&word) {
             // A one-word string needs no quotation marks, as in `append 1 hello`.
             return self
-                .string(word)
-                .ok_or_else(|| format!("{word} is not allowed in a claim; {}", self.help(word, &known)));
+                .find_string(word)
+                .ok_or_else(|| format!("{word} is not allowed in a claim; {}", self.hint(word, &keywords)));
         }
-        Ok(read)
+        Ok(parsed)
     }
 
     /// Suggests a correction for a word that is not allowed.
-    fn help(&self, word: &str, known: &[&str]) -> String {
-        let cases = [word.to_string(), word.to_uppercase(), word.to_lowercase()];
+    fn hint(&self, word: &str, keywords: &[&str]) -> String {
+        let spellings = [word.to_string(), word.to_uppercase(), word.to_lowercase()];
         let trim = |word: &str| word.trim_matches(['\'', ':', ',']).to_string();
-        let contains_word = |known: &&Arc<str>| known.split_whitespace().any(|known| trim(known) == trim(word));
-        let string = self.known().iter().find(contains_word);
-        match cases.iter().find_map(|word| nearest(word, known.iter().copied())) {
+        let contains_word = |string: &&Arc<str>| string.split_whitespace().any(|part| trim(part) == trim(word));
+        let string = self.known_strings().iter().find(contains_word);
+        match spellings.iter().find_map(|word| nearest(word, keywords.iter().copied())) {
             _ if let Some(string) = string => format!("write strings in quotation marks: {}", quote(string)),
             _ if number(word).is_some() => {
                 "write a node before a colon (see 1: LEADER), an entry like 2@1, and a term like t2".to_string()

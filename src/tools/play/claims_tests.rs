@@ -88,9 +88,9 @@ fn every_line_format_matches_a_sample_log_line() {
         words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).kind().to_string()).collect()
     };
     let lines: Vec<String> = SAMPLE.lines().map(|line| kinds(line).join(" ")).collect();
-    for form in LINE_FORMATS {
-        let wanted: Vec<&str> = form.split(' ').filter(|word| *word != "values").collect();
-        assert!(lines.iter().any(|line| matches_format(line, &wanted, true)), "no line has: {form}");
+    for line_format in LINE_FORMATS {
+        let expected: Vec<&str> = line_format.split(' ').filter(|word| *word != "values").collect();
+        assert!(lines.iter().any(|line| matches_format(line, &expected, true)), "no line has: {line_format}");
     }
 }
 
@@ -117,9 +117,9 @@ fn a_string_matches_only_its_own_entry() {
     let two_leaders = "lab 3 bug=1\ntimer 1\ntimer 2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\n\
                append 1 \"SET 5\"\nappend 2 \"SET 7\"\nrun 4s\nsee COMMIT \"SET 5\"\n";
     let story = super::super::story(two_leaders);
-    let printed = |text: &str| story.lines.iter().any(|line| line.text.contains("COMMIT ") && line.text.contains(text));
+    let commits = |text: &str| story.lines.iter().any(|line| line.text.contains("COMMIT ") && line.text.contains(text));
     for text in ["SET 5", "SET 7"] {
-        let word = if printed(text) { "see" } else { "never" };
+        let word = if commits(text) { "see" } else { "never" };
         assert_eq!(failure(&format!("{two_leaders}{word} COMMIT \"{text}\"")), None);
     }
 }
@@ -132,26 +132,26 @@ fn a_string_is_found_inside_a_range_of_entries() {
                  append 2 \"kept\"\nappend 2 \"also\"\ndeliver\nheal\ntimer 2\ndeliver\n\
                  crash 1 2 3\nrestart 1 2 3\ntimer 3\ndeliver\n";
     // The TRUNCATE line also mentions 5@2, the leader's entry at that index, which must not match.
-    let other = failure(&format!("{setup}see 1: TRUNCATE 5@2")).unwrap_or_default();
-    assert!(other.contains("node_1 logged no matching line"), "{other}");
+    let error = failure(&format!("{setup}see 1: TRUNCATE 5@2")).unwrap_or_default();
+    assert!(error.contains("node_1 logged no matching line"), "{error}");
     let run = story(&format!(
         "{setup}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
     ));
     assert_eq!((run.wrong.clone(), run.broken()), (None, Vec::new()));
-    let proof = |claim: &str| {
+    let evidence = |claim: &str| {
         let indexes = run.lines.iter().find_map(|line| match &line.said {
             Said::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
         });
         run.lines[indexes.unwrap()[0]].text.clone()
     };
-    assert!(proof("see 1: TRUNCATE \"gone\"").contains("5@1..7@1"), "{}", proof("see 1: TRUNCATE \"gone\""));
-    assert!(!proof("see *: t3 COMMIT \"two\"").contains("two"), "{}", proof("see *: t3 COMMIT \"two\""));
+    assert!(evidence("see 1: TRUNCATE \"gone\"").contains("5@1..7@1"), "{}", evidence("see 1: TRUNCATE \"gone\""));
+    assert!(!evidence("see *: t3 COMMIT \"two\"").contains("two"), "{}", evidence("see *: t3 COMMIT \"two\""));
 }
 
 #[test]
 fn a_claim_is_shifted_and_formatted_as_a_sentence() {
-    for (never, text, words) in [
+    for (never, text, sentence) in [
         (false, "2: t2 VOTE denied to node_3", "node_2 denied its vote to node_3 in term 7"),
         (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that 12@6 is on node_2"),
         (false, "*: COMMIT \"SET 5\"", "node_1, node_2 and node_3 committed \"SET 5\""),
@@ -162,6 +162,6 @@ fn a_claim_is_shifted_and_formatted_as_a_sentence() {
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         let claim = Claim::read(never, text, Members(3), None).unwrap();
-        assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), words);
+        assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), sentence);
     }
 }

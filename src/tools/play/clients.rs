@@ -37,6 +37,7 @@ impl VirtualCluster {
         self.input(id, inputs)
     }
 
+    /// Records the reply to the request with this label. `words` is its text, and `place` the appended entry, if any.
     fn record_reply(&mut self, request: String, words: String, place: Option<EntryId>) {
         self.work += request.len() + words.len();
         self.trace.push(TraceItem::Client { at: self.now, request, answer: Some(ClientAnswer { words, place }) });
@@ -64,9 +65,9 @@ impl VirtualCluster {
     /// Replies to a linearizable read that the algorithm has confirmed.
     pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
-        if let Some((Request::Get { key, .. }, request)) = node.requests.confirmed(token) {
+        if let Some((Request::Get { key, .. }, label)) = node.requests.confirmed(token) {
             let text = format_list(&node.store, &key);
-            self.record_reply(request, text, None);
+            self.record_reply(label, text, None);
         }
     }
 }

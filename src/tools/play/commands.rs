@@ -25,7 +25,7 @@ impl VirtualCluster {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }
             Instruction::Timer(id) => self.timer(*id),
-            Instruction::Run(time) => self.run(*time),
+            Instruction::Run(duration) => self.run(*duration),
             Instruction::DeliverAll => self.deliver_all(),
             Instruction::Deliver((links, position)) => {
                 self.take_messages(links, *position)?.into_iter().try_for_each(|envelope| self.deliver(envelope))
@@ -56,9 +56,9 @@ impl VirtualCluster {
 
     /// Heals the links for which `is_open` returns true, and cuts all others.
     pub fn cut_all_except(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
-        let cut: Vec<Direction> =
+        let to_cut: Vec<Direction> =
             self.members().links().into_iter().filter(|(from, to)| !is_open(*from, *to)).collect();
         self.heal(&self.members().links());
-        self.cut(&cut);
+        self.cut(&to_cut);
     }
 }

@@ -32,7 +32,7 @@ impl Snapshot {
 impl VirtualNode {
     /// Creates a stopped node with an empty disk.
     pub fn new(config: Config) -> VirtualNode {
-        let cluster = Cluster::of_size(config.size).unwrap_or_else(|why| unreachable!("{why}"));
+        let cluster = Cluster::of_size(config.size).unwrap_or_else(|error| unreachable!("{error}"));
         VirtualNode {
             config,
             raft: None,
@@ -50,7 +50,7 @@ impl VirtualNode {
             inbox: Vec::new(),
             election_deadline: Duration::ZERO,
             next_heartbeat: None,
-            timeouts_drawn: 0,
+            timeout_count: 0,
         }
     }
 
@@ -90,9 +90,9 @@ impl VirtualNode {
         let partial = self.partial_snapshot.as_mut().filter(|p| p.meta == meta && p.text.len() as u64 == offset);
         let partial = partial.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
         partial.text.push_str(&data);
-        let through = partial.text.len() as u64;
-        if through < meta.bytes {
-            self.chunk_results.push(Input::ChunkStored { meta, through });
+        let stored_bytes = partial.text.len() as u64;
+        if stored_bytes < meta.bytes {
+            self.chunk_results.push(Input::ChunkStored { meta, through: stored_bytes });
             return Ok(());
         }
         let Some(snapshot) = self.partial_snapshot.take() else { return Ok(()) };
@@ -100,11 +100,11 @@ impl VirtualNode {
             Ok(store) => {
                 // Report the cluster and disk ids in the snapshot, and whether it extends this node's applied state.
                 let identity = store.identity().clone();
-                let goes_on = store.descends_from(&self.store, [].iter());
+                let extends_state = store.descends_from(&self.store, [].iter());
                 self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
-                Input::SnapshotStored { meta, identity, goes_on }
+                Input::SnapshotStored { meta, identity, goes_on: extends_state }
             }
-            Err(why) => Input::SnapshotBroken { meta, why },
+            Err(error) => Input::SnapshotBroken { meta, why: error },
         });
         Ok(())
     }

@@ -15,11 +15,11 @@ use crate::types::{Command, EntryId, Index, NodeId, Term};
 #[derive(Debug, Default)]
 pub struct Entries {
     /// The story's writes, in request order.
-    requested: Vec<RequestedWrite>,
+    writes: Vec<RequestedWrite>,
     /// For each term, the entry that precedes its first entry.
-    before: BTreeMap<Term, EntryId>,
+    before_term: BTreeMap<Term, EntryId>,
     /// The last entry of each node's log.
-    last: BTreeMap<NodeId, EntryId>,
+    last_entries: BTreeMap<NodeId, EntryId>,
 }
 
 /// A write that the story has sent to a node.
@@ -45,17 +45,17 @@ pub struct Sought<'a> {
 impl Entries {
     /// Records that the story has sent `command`, which contains `strings`, to `node`.
     pub fn record_write(&mut self, node: NodeId, command: &Command, strings: Vec<Arc<str>>) {
-        self.requested.push(RequestedWrite { node, strings, text: EntryText::of(command), id: None });
+        self.writes.push(RequestedWrite { node, strings, text: EntryText::of(command), id: None });
     }
 
     /// Updates the known entries from a logged event.
     pub fn learn(&mut self, event: &Event) {
         match &event.fact {
             Fact::Append { span, source } => {
-                let last = self.last.insert(event.node, span.last).unwrap_or(EntryId::ZERO);
+                let last = self.last_entries.insert(event.node, span.last).unwrap_or(EntryId::ZERO);
                 match source {
                     // The line reports a new leader's no-op entry, the first entry of its term.
-                    Source::OpensTerm => _ = self.before.insert(event.term, last),
+                    Source::OpensTerm => _ = self.before_term.insert(event.term, last),
                     Source::Client => {
                         // `opening` and `closing` are the texts of the first and the last entry.
                         self.assign_id(event.node, &span.opening, span.first);
@@ -65,7 +65,7 @@ impl Entries {
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
             }
-            Fact::Start { last, .. } | Fact::Installed { last, .. } => _ = self.last.insert(event.node, *last),
+            Fact::Start { last, .. } | Fact::Installed { last, .. } => _ = self.last_entries.insert(event.node, *last),
             _ => {}
         }
     }
@@ -73,7 +73,7 @@ impl Entries {
     /// Assigns `id` to the latest write to `node` that has this text and no id yet.
     fn assign_id(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
         let is_match = |write: &&mut RequestedWrite| write.node == node && write.id.is_none() && write.text == *text;
-        if let Some(write) = self.requested.iter_mut().rev().find(is_match) {
+        if let Some(write) = self.writes.iter_mut().rev().find(is_match) {
             write.id = Some(id);
         }
     }
@@ -81,7 +81,7 @@ impl Entries {
     /// Finds the entries that contain `string`.
     pub fn seek(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
-        for write in self.requested.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
+        for write in self.writes.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
             let is_unabridged = matches!(write.text, EntryText::Text(_) | EntryText::Words(_));
             if is_unabridged && !query.texts.contains(&&write.text) {
                 query.texts.push(&write.text);
@@ -117,7 +117,7 @@ impl Entries {
     /// Returns the id of the entry at `index` in any log that contains `last`.
     fn id_at(&self, index: Index, last: EntryId) -> EntryId {
         let mut term = last.term;
-        while let Some(before) = self.before.get(&term).filter(|before| before.index >= index) {
+        while let Some(before) = self.before_term.get(&term).filter(|before| before.index >= index) {
             term = before.term;
         }
         EntryId { index, term }

@@ -16,7 +16,7 @@ pub const MAX_GOALS: usize = 5;
 pub struct Goal {
     pub claim: Claim,
     /// The number of output lines before the goal.
-    pub line: usize,
+    pub line_index: usize,
     /// The minimum number of moves to reach this goal and all earlier ones, if the story gives it.
     pub min_moves: Option<u64>,
 }
@@ -45,17 +45,17 @@ impl Score {
     ) -> Option<Score> {
         let fewest = goals.last()?.min_moves;
         let line_count = moves.len() - 1;
-        let end = goals.iter().try_fold(0, |reached, Goal { claim, line, .. }| {
+        let end = goals.iter().try_fold(0, |previous_end, Goal { claim, line_index, .. }| {
             // A `judge:` claim checks a safety property of the whole run, so it also needs the lines before the goal.
-            let from = if claim.asks_judge() { 0 } else { reached.max(*line) };
+            let from = if claim.asks_judge() { 0 } else { previous_end.max(*line_index) };
             // Once a claim holds it stays true, so a binary search finds the line that made it true.
-            let (mut before, mut end) = (from, line_count);
+            let (mut low, mut end) = (from, line_count);
             if !holds(claim, from..end) {
                 return None;
             }
-            while end - before > 1 {
-                let middle = usize::midpoint(before, end);
-                if holds(claim, from..middle) { end = middle } else { before = middle }
+            while end - low > 1 {
+                let middle = usize::midpoint(low, end);
+                if holds(claim, from..middle) { end = middle } else { low = middle }
             }
             Some(end)
         });
@@ -107,9 +107,9 @@ mod tests {
             ("goal 9 see 1: START\ncut 1->2\nheal\ncrash 1 2\nrestart 1\ntimer 3\ndrop 3->1", Some(3), 4),
             ("goal 9 see COMMIT \"x\"\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver", Some(17), 0),
         ] {
-            let found = score(&format!("{lab}{text}")).unwrap();
-            assert_eq!((found.reached, found.fewest), (reached, Some(9)), "{text}");
-            assert!(moves == 0 || found.moves == moves, "{text}: {found:?}");
+            let actual = score(&format!("{lab}{text}")).unwrap();
+            assert_eq!((actual.reached, actual.fewest), (reached, Some(9)), "{text}");
+            assert!(moves == 0 || actual.moves == moves, "{text}: {actual:?}");
         }
         assert_eq!(score("lab 3\ntimer 1"), None);
     }
@@ -117,16 +117,16 @@ mod tests {
     #[test]
     fn a_judge_goal_is_reached_at_the_first_violation() {
         let two_leaders = "timer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ndeliver 2->3.1\ndeliver 3->2\ntimer 2";
-        let found =
+        let actual =
             score(&format!("lab 3 pre-vote=off bug=1\ngoal see judge: election-safety\n{two_leaders}")).unwrap();
-        assert_eq!((found.reached, found.moves, found.fewest), (Some(6), 7, None));
+        assert_eq!((actual.reached, actual.moves, actual.fewest), (Some(6), 7, None));
         let late = score(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\ngoal see judge: election-safety\ntimer 1"))
             .unwrap();
         assert_eq!(late.reached, Some(0));
         let claims = "never judge: election-safety\nsee judge: leader-completeness";
-        let broken = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).broken();
-        assert!(broken[0].ends_with("node_1 leads t1, and so does node_2"), "{broken:?}");
-        assert!(broken[1].ends_with("nothing breaks leader-completeness"), "{broken:?}");
+        let failures = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).broken();
+        assert!(failures[0].ends_with("node_1 leads t1, and so does node_2"), "{failures:?}");
+        assert!(failures[1].ends_with("nothing breaks leader-completeness"), "{failures:?}");
     }
 
     #[test]

@@ -71,11 +71,11 @@ impl<C: ReadClaim> Instruction<C> {
     /// Parses a line. `members.0` is the cluster size, which is 0 before `lab`. `strings` lists the strings that the
     /// story has used so far.
     pub fn read(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
-        if let Some(words) = line.strip_prefix('#') {
-            return Ok(Instruction::Words(words.trim().to_string()));
+        if let Some(text) = line.strip_prefix('#') {
+            return Ok(Instruction::Words(text.trim().to_string()));
         }
-        if let Some(words) = line.strip_prefix('?') {
-            let mut parts = words.split('|').map(|part| part.trim().to_string());
+        if let Some(text) = line.strip_prefix('?') {
+            let mut parts = text.split('|').map(|part| part.trim().to_string());
             return Ok(Instruction::Question(parts.next().unwrap_or_default(), parts.collect()));
         }
         // Accept the curly quotation marks that word processors insert.
@@ -90,9 +90,9 @@ impl<C: ReadClaim> Instruction<C> {
             "timer" => Instruction::Timer(members.one_node(&words)?),
             "run" => {
                 let mut tokens = Tokens::new(rest.trim());
-                let time = read_time(&mut tokens, MAX_ABSENCE).map_err(error_text)?;
+                let duration = read_time(&mut tokens, MAX_ABSENCE).map_err(error_text)?;
                 tokens.end().map_err(error_text)?;
-                Instruction::Run(time)
+                Instruction::Run(duration)
             }
             "deliver" if words.is_empty() => Instruction::DeliverAll,
             "deliver" => Instruction::Deliver(members.messages(&words)?),
@@ -126,12 +126,12 @@ impl<C: ReadClaim> Instruction<C> {
             "goal" => parse_goal(rest, members)?,
             "vote" | "play" => parse_student_command(command, &words, members)?,
             _ => {
-                let mut known: Vec<&str> = COMMANDS.iter().filter_map(|help| help.usage.split(' ').next()).collect();
-                known.extend(["append-to"]);
-                known.dedup();
-                return Err(match nearest(&command.to_lowercase(), known.iter().copied()) {
+                let mut names: Vec<&str> = COMMANDS.iter().filter_map(|help| help.usage.split(' ').next()).collect();
+                names.extend(["append-to"]);
+                names.dedup();
+                return Err(match nearest(&command.to_lowercase(), names.iter().copied()) {
                     Some(suggestion) => format!("unknown command; did you mean {suggestion}?"),
-                    None => format!("unknown command; expected one of {}", known.join(", ")),
+                    None => format!("unknown command; expected one of {}", names.join(", ")),
                 });
             }
         })
@@ -199,8 +199,8 @@ fn parse_lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
             ("pre-vote=off", _) => pre_vote = Some(false),
             ("pre-vote=on", _) => pre_vote = Some(true),
             (_, Some(number)) => {
-                let found = number.parse().ok().and_then(|number: usize| Bug::ALL.get(number.wrapping_sub(1)));
-                bug = Some(*found.ok_or_else(|| format!("expected bug=1 to bug={}", Bug::ALL.len()))?);
+                let selected = number.parse().ok().and_then(|number: usize| Bug::ALL.get(number.wrapping_sub(1)));
+                bug = Some(*selected.ok_or_else(|| format!("expected bug=1 to bug={}", Bug::ALL.len()))?);
             }
             _ => return Err(format!("expected pre-vote=off or bug=1, got {setting:?}")),
         }

@@ -10,13 +10,13 @@ use crate::tools::verify::property::Property;
 
 /// Looks up a property by its short name, such as `election-safety`.
 pub fn property(name: &str) -> Result<Property, String> {
-    let all = || Property::ALL.into_iter();
-    all().find(|property| property.short() == name).ok_or_else(|| {
-        match nearest(&name.to_lowercase(), all().map(Property::short)) {
+    let properties = || Property::ALL.into_iter();
+    properties().find(|property| property.short() == name).ok_or_else(|| {
+        match nearest(&name.to_lowercase(), properties().map(Property::short)) {
             Some(suggestion) => format!("unknown property {name:?}; did you mean {suggestion}?"),
             None => format!(
                 "unknown property {name:?}; expected one of {}",
-                all().map(Property::short).collect::<Vec<_>>().join(", ")
+                properties().map(Property::short).collect::<Vec<_>>().join(", ")
             ),
         }
     })
@@ -29,11 +29,11 @@ pub fn first_violation<'a>(
     run: impl Iterator<Item = (usize, &'a Event)>,
 ) -> Option<(Vec<usize>, String)> {
     let (indexes, events): (Vec<usize>, Vec<Arc<Event>>) =
-        run.map(|(place, event)| (place, Arc::new(event.clone()))).unzip();
+        run.map(|(index, event)| (index, Arc::new(event.clone()))).unzip();
     let mut audit = Audit::new();
     let mut violations = events.iter().flat_map(|event| audit.observe(event)).collect::<Vec<_>>();
     violations.extend(audit.finish());
-    let found = violations.into_iter().find(|violation| violation.property == property)?;
-    let place = |line: &Arc<Event>| events.iter().position(|event| Arc::ptr_eq(event, line)).map(|at| indexes[at]);
-    Some((found.earlier.iter().chain([&found.event]).filter_map(place).collect(), found.why))
+    let violation = violations.into_iter().find(|violation| violation.property == property)?;
+    let index_of = |line: &Arc<Event>| events.iter().position(|event| Arc::ptr_eq(event, line)).map(|i| indexes[i]);
+    Some((violation.earlier.iter().chain([&violation.event]).filter_map(index_of).collect(), violation.why))
 }

@@ -49,8 +49,8 @@ impl VirtualCluster {
             let election_timeout = (Duration::from_secs(6), Duration::from_secs(10));
             let heartbeat_interval = Duration::from_secs(2);
             let (disk, settings) = if self.automatic {
-                let known = StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults: true };
-                (Random::from_seed(self.disk_seed << 8 | id.0).next_u64(), known)
+                let settings = StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults: true };
+                (Random::from_seed(self.disk_seed << 8 | id.0).next_u64(), settings)
             } else {
                 (id.0, format!("pre-vote {}", if pre_vote { "on" } else { "off" }).into())
             };
@@ -92,7 +92,7 @@ impl VirtualCluster {
         self.trace.push(TraceItem::Move);
         self.start(id)?;
         self.exchange_hellos(id)?;
-        self.neighbours(id).into_iter().try_for_each(|link| self.connect(link))
+        self.live_links(id).into_iter().try_for_each(|link| self.connect(link))
     }
 
     /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk. A write that
@@ -103,7 +103,7 @@ impl VirtualCluster {
         }
         self.trace.push(TraceItem::Move);
         self.log_fault(id, &Fault::Crash { back_after: None });
-        let neighbours = self.neighbours(id);
+        let live_links = self.live_links(id);
         let forgets_vote = self.bug == Some(Bug::ForgetsVote);
         let node = self.node(id);
         if let Some(batch) = node.pending_sync.take().as_ref().and_then(Unsynced::batch)
@@ -115,13 +115,13 @@ impl VirtualCluster {
             node.synced.voted_for = None;
         }
         let (synced, snapshot) = (std::mem::take(&mut node.synced), node.snapshot.take());
-        let timeouts_drawn = node.timeouts_drawn;
-        *node = VirtualNode { synced, snapshot, timeouts_drawn, ..VirtualNode::new(node.config.clone()) };
-        neighbours.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.disconnect(link))
+        let timeout_count = node.timeout_count;
+        *node = VirtualNode { synced, snapshot, timeout_count, ..VirtualNode::new(node.config.clone()) };
+        live_links.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.disconnect(link))
     }
 
     /// Returns the uncut links between `id` and other running nodes. Empty unless the cluster is in `automatic` mode.
-    fn neighbours(&self, id: NodeId) -> Vec<Direction> {
+    fn live_links(&self, id: NodeId) -> Vec<Direction> {
         let is_running = |node| self.raft(node).is_some();
         let is_usable = |link: &Direction| is_running(link.0) && is_running(link.1) && !self.cuts.contains(link);
         let links = self.members().links().into_iter().filter(|link| link.0 == id || link.1 == id);
@@ -147,22 +147,21 @@ impl VirtualCluster {
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
         // If the log records this disk, use that record: `since` is set if the disk has replaced a lost one.
-        let known = synced.identity.disks.get(&id).filter(|known| known.id == config.disk);
-        let disk = known.copied().unwrap_or(Disk { id: config.disk, since: EntryId::ZERO });
+        let recorded = synced.identity.disks.get(&id).filter(|recorded| recorded.id == config.disk);
+        let disk = recorded.copied().unwrap_or(Disk { id: config.disk, since: EntryId::ZERO });
         Hello { node: id, size: config.size, cluster: synced.identity.cluster, disk }
     }
 
     pub fn connect(&mut self, link: Direction) -> Result<(), String> {
-        let connected =
-            Input::Peer { peer: link.1, state: PeerState::Connected, why: format!("{}:1234", link.1).into() };
-        self.input(link.0, vec![connected])
+        let input = Input::Peer { peer: link.1, state: PeerState::Connected, why: format!("{}:1234", link.1).into() };
+        self.input(link.0, vec![input])
     }
 
     /// Closes a connection, and drops the messages in flight on it.
     pub fn disconnect(&mut self, link: Direction) -> Result<(), String> {
         self.in_flight.retain(|envelope| envelope.link != link);
-        let lost = Input::Peer { peer: link.1, state: PeerState::Lost, why: Reason::Closed };
-        self.input(link.0, vec![lost])
+        let input = Input::Peer { peer: link.1, state: PeerState::Lost, why: Reason::Closed };
+        self.input(link.0, vec![input])
     }
 
     /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `automatic` mode.

@@ -80,8 +80,8 @@ impl VirtualCluster {
 
     /// Blocks `links`. In `automatic` mode, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
-        let cut = |envelope: &Envelope| links.contains(&envelope.link);
-        self.in_flight.retain(|envelope| !self.automatic || !cut(envelope));
+        let is_cut = |envelope: &Envelope| links.contains(&envelope.link);
+        self.in_flight.retain(|envelope| !self.automatic || !is_cut(envelope));
         for (id, fault) in self.cuts.cut(links) {
             self.log_fault(id, &fault);
         }
@@ -111,8 +111,8 @@ pub fn abbreviate(line: &str) -> String {
         Err(_) => {}
     }
     let (start, rest) = line.split_at(line.find('"').unwrap_or(line.len()));
-    let shown = start.split(' ').filter(|word| *word != "round=0").collect::<Vec<_>>().join(" ");
-    let line = &format!("{shown}{rest}");
+    let header = start.split(' ').filter(|word| *word != "round=0").collect::<Vec<_>>().join(" ");
+    let line = &format!("{header}{rest}");
     if line.len() <= 160 {
         return line.to_string();
     }

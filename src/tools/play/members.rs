@@ -58,25 +58,25 @@ impl Members {
     /// Parses a partition, and returns the links to cut. The groups are written `1 | 2 3`, or `1 2,3` as in the command
     /// `client partition`. A node that is in no group is isolated.
     pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
-        let nodes = |part: &str| {
-            let words = part.split(|c: char| c.is_whitespace() || c == ',');
+        let parse_group = |group: &str| {
+            let words = group.split(|c: char| c.is_whitespace() || c == ',');
             words.filter(|word| !word.is_empty()).map(|word| self.node(word)).collect::<Result<Vec<_>, _>>()
         };
-        let parts: Vec<Vec<NodeId>> = match text.contains('|') || !text.contains(',') {
-            true => text.split('|').map(nodes).collect::<Result<_, _>>()?,
-            false => text.split_whitespace().map(nodes).collect::<Result<_, _>>()?,
+        let groups: Vec<Vec<NodeId>> = match text.contains('|') || !text.contains(',') {
+            true => text.split('|').map(parse_group).collect::<Result<_, _>>()?,
+            false => text.split_whitespace().map(parse_group).collect::<Result<_, _>>()?,
         };
         let is_ambiguous = text.contains(',')
             && !text.contains('|')
-            && (parts.len() < 2 || text.contains(", ") || text.contains(" ,"));
+            && (groups.len() < 2 || text.contains(", ") || text.contains(" ,"));
         if is_ambiguous {
             return Err("expected groups of nodes, like 1 | 2 3".to_string());
         }
-        let names: Vec<String> = parts.iter().flatten().map(ToString::to_string).collect();
+        let names: Vec<String> = groups.iter().flatten().map(ToString::to_string).collect();
         // Reject an empty partition, and a node that is listed twice.
         self.some_nodes(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
-        let part = |id| parts.iter().position(|part| part.contains(&id));
-        let is_cut = |link: &Direction| part(link.0).is_none() || part(link.0) != part(link.1);
+        let group_of = |id| groups.iter().position(|group| group.contains(&id));
+        let is_cut = |link: &Direction| group_of(link.0).is_none() || group_of(link.0) != group_of(link.1);
         Ok(self.links().into_iter().filter(is_cut).collect())
     }
 
@@ -93,8 +93,8 @@ impl Members {
             let (from, to) = word.split_once("->").ok_or_else(|| {
                 format!("expected a link like 1->2, got {word:?}. To isolate a node, write partition 1 | 2 3")
             })?;
-            let end = |end: &str| if end == "*" { Ok(None) } else { self.node(end).map(Some) };
-            let (from, to) = (end(from)?, end(to)?);
+            let parse_end = |end: &str| if end == "*" { Ok(None) } else { self.node(end).map(Some) };
+            let (from, to) = (parse_end(from)?, parse_end(to)?);
             let end_matches = |end: Option<NodeId>, id| end.is_none_or(|end| end == id);
             let selected = self.links().into_iter().filter(|link| end_matches(from, link.0) && end_matches(to, link.1));
             links.extend(selected.filter(|link| !links.contains(link)).collect::<Vec<_>>());

@@ -169,7 +169,7 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
         };
         match instruction {
             Instruction::Lab { size, .. } => members = Members(size),
-            Instruction::Goal(fewest, _) => goals.push(fewest),
+            Instruction::Goal(min_moves, _) => goals.push(min_moves),
             _ => {}
         }
         strings.extend(instruction.strings());
@@ -180,13 +180,13 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
 
 impl<C> Line<C> {
     /// Formats an error message that quotes this line.
-    pub fn error_message(&self, why: &str) -> String {
-        line_error(self.number, &self.words, why)
+    pub fn error_message(&self, reason: &str) -> String {
+        line_error(self.number, &self.words, reason)
     }
 }
 
-fn line_error(number: usize, words: &str, why: &str) -> String {
-    format!("line {number}, {}: {why}", shorten(words))
+fn line_error(number: usize, text: &str, reason: &str) -> String {
+    format!("line {number}, {}: {reason}", shorten(text))
 }
 
 /// Plays a story in virtual time.
@@ -199,18 +199,18 @@ pub fn story(text: &str) -> PlayedStory {
     let (mut goals, mut setup_moves, mut moves) = (Vec::new(), 0, 0);
     for (step, line) in (1..).zip(lines) {
         let started_at = cluster.now.max(START_TIME);
-        let said = match &line.says {
+        let content = match &line.says {
             Instruction::Claim(claim) => {
                 // A claim skips most lines quickly, because they are about another kind of event. Charge only an eighth
                 // of the full cost to the story's work budget.
                 cluster.work += claim.cost() * run.lines.len() / 8;
                 run.check_claim(claim, &line, &entries)
             }
-            Instruction::Goal(fewest, claim) => {
+            Instruction::Goal(min_moves, claim) => {
                 if goals.is_empty() {
                     setup_moves = moves;
                 }
-                goals.push(Goal { claim: claim.clone(), line: run.lines.len(), min_moves: *fewest });
+                goals.push(Goal { claim: claim.clone(), line_index: run.lines.len(), min_moves: *min_moves });
                 Said::Goal(
                     line.words.split_once("see ").map_or(String::new(), |(_, claim)| format!("goal see {claim}")),
                 )
@@ -224,13 +224,13 @@ pub fn story(text: &str) -> PlayedStory {
             run.wrong = Some(line.error_message(&reason));
             break;
         }
-        let verdict = match &said {
+        let verdict = match &content {
             Said::Claim { why: None, .. } => ": holds",
             Said::Claim { why: Some(_), .. } => ": does not hold",
             _ => "",
         };
         let text = format!("{} story {}{verdict}", TimeOfDay(started_at), line.words);
-        run.lines.push(RunLine { step, moves, at: started_at, said, text });
+        run.lines.push(RunLine { step, moves, at: started_at, said: content, text });
         for item in std::mem::take(&mut cluster.trace) {
             match &item {
                 TraceItem::Move => moves += 1,
@@ -239,7 +239,7 @@ pub fn story(text: &str) -> PlayedStory {
             }
             run.lines.extend(run_line(item, &mut markers).map(|line| RunLine { step, moves, ..line }));
         }
-        messages.record(step, &cluster.in_flight, |sent| links::abbreviate(&sent.line));
+        messages.record(step, &cluster.in_flight, |envelope| links::abbreviate(&envelope.line));
     }
     run.messages = messages.messages;
     let move_counts: Vec<usize> = run.lines.iter().map(|line| line.moves).chain([moves]).collect();
@@ -251,8 +251,8 @@ pub fn story(text: &str) -> PlayedStory {
 impl PlayedStory {
     /// Returns an error message, with line and reason, for each claim that does not hold.
     pub fn broken(&self) -> Vec<String> {
-        let why = |line: &RunLine| if let Said::Claim { why, .. } = &line.said { why.clone() } else { None };
-        self.lines.iter().filter_map(why).collect()
+        let failure = |line: &RunLine| if let Said::Claim { why, .. } = &line.said { why.clone() } else { None };
+        self.lines.iter().filter_map(failure).collect()
     }
 
     /// Returns the index, event and text of each line in the range that a claim can match.
@@ -266,7 +266,7 @@ impl PlayedStory {
 
     fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> Said {
         let finding = claim.judge(self.claimable_lines(0..self.lines.len()), entries);
-        let why = finding.why(|at| &self.lines[at].text).map(|why| line.error_message(&why));
+        let why = finding.why(|index| &self.lines[index].text).map(|reason| line.error_message(&reason));
         Said::Claim { words: line.words.clone(), finding, why }
     }
 }
@@ -274,7 +274,7 @@ impl PlayedStory {
 /// Converts a trace item to an output line, or returns `None` for a move. The caller sets `step` and `moves`. `markers`
 /// holds each node's generator for the checksum tags at the end of its lines.
 fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<RunLine> {
-    let line = |at, text, said| Some(RunLine { step: 0, moves: 0, at, said, text });
+    let new_line = |at, text, content| Some(RunLine { step: 0, moves: 0, at, said: content, text });
     match item {
         TraceItem::Move => None,
         TraceItem::Logged(event, message) => {
@@ -283,12 +283,12 @@ fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<R
                 *marker = Marker::default();
             }
             let mark = marker.next(&message);
-            line(event.at, format!("{message} {mark}"), Said::Node(event))
+            new_line(event.at, format!("{message} {mark}"), Said::Node(event))
         }
         TraceItem::Client { at, request, answer } => {
             let message = answer.as_ref().map_or("asked", |answer| &answer.words);
             let text = format!("{} web {request}: {message}", TimeOfDay(at));
-            line(at, text, Said::Client { request, answer })
+            new_line(at, text, Said::Client { request, answer })
         }
     }
 }

@@ -56,9 +56,9 @@ impl Cuts {
     /// therefore continues with a [`Fault::Cut`] for them.
     #[must_use]
     pub fn heal(&mut self, links: &[Direction]) -> Vec<(NodeId, Fault)> {
-        let healed: BTreeSet<NodeId> = links.iter().filter(|link| self.0.remove(link)).map(|link| link.0).collect();
-        let remaining: Vec<Direction> = self.0.iter().filter(|link| healed.contains(&link.0)).copied().collect();
-        healed.into_iter().map(|node| (node, Fault::Heal)).chain(self.cut(&remaining)).collect()
+        let senders: BTreeSet<NodeId> = links.iter().filter(|link| self.0.remove(link)).map(|link| link.0).collect();
+        let remaining: Vec<Direction> = self.0.iter().filter(|link| senders.contains(&link.0)).copied().collect();
+        senders.into_iter().map(|node| (node, Fault::Heal)).chain(self.cut(&remaining)).collect()
     }
 }
 
@@ -84,18 +84,18 @@ pub struct MessageLog {
 }
 
 impl MessageLog {
-    /// Records the messages that are pending after story line `step`. `text` formats each new message.
-    pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut text: impl FnMut(&M) -> String) {
-        let mut remaining = std::mem::take(&mut self.pending);
+    /// Records the messages that are pending after story line `step`. `format` formats each new message.
+    pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut format: impl FnMut(&M) -> String) {
+        let mut previous = std::mem::take(&mut self.pending);
         for message in pending {
-            let index = remaining.remove(&message.id()).unwrap_or_else(|| {
+            let index = previous.remove(&message.id()).unwrap_or_else(|| {
                 let (from, to) = message.link();
-                self.messages.push(InFlight { from, to, text: text(message), sent: step, gone: None });
+                self.messages.push(InFlight { from, to, text: format(message), sent: step, gone: None });
                 self.messages.len() - 1
             });
             self.pending.insert(message.id(), index);
         }
-        for index in remaining.into_values() {
+        for index in previous.into_values() {
             self.messages[index].gone = Some(step);
         }
     }

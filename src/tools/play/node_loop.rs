@@ -104,8 +104,8 @@ impl VirtualCluster {
             Effect::Serve(token) => self.serve_read(id, token),
             Effect::Election(timer) => {
                 // Spread the timeouts evenly over their range, but deterministically.
-                let eighths = (id.0 * 5 + node.timeouts_drawn * 3) % 8;
-                node.timeouts_drawn += 1;
+                let eighths = (id.0 * 5 + node.timeout_count * 3) % 8;
+                node.timeout_count += 1;
                 node.election_deadline = now + timer.min + (timer.max - timer.min) * eighths as u32 / 8;
             }
             Effect::Heartbeat(HeartbeatTimer::Start) => {
@@ -157,8 +157,8 @@ impl VirtualCluster {
     }
 
     /// Runs the cluster for `time`, firing all timers and delivering messages instantly.
-    pub fn run(&mut self, time: Duration) -> Result<(), String> {
-        let end = self.now + time;
+    pub fn run(&mut self, duration: Duration) -> Result<(), String> {
+        let end = self.now + duration;
         self.deliver_all()?;
         for _ in 0..MAX_EVENTS_PER_COMMAND {
             let timers = self.nodes.keys().flat_map(|id| self.timers(*id));

@@ -103,7 +103,7 @@ pub struct VirtualNode {
     pub election_deadline: Duration,
     pub next_heartbeat: Option<Duration>,
     /// The number of election timeouts chosen so far, which determines the next one.
-    pub timeouts_drawn: u64,
+    pub timeout_count: u64,
 }
 
 #[derive(Debug, Default)]

@@ -29,7 +29,7 @@ const EXPIRED: &str = "the session had expired";
 #[derive(Default)]
 pub struct Changes {
     /// The session and the sequence number of the oldest unanswered change, or `None` if no session is open yet.
-    next: Option<Session>,
+    session: Option<Session>,
     pending: VecDeque<Pending>,
     /// The number of unanswered requests on the current connection.
     in_flight: usize,
@@ -38,7 +38,7 @@ pub struct Changes {
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
     /// The last committed change and its entry id. Not tracked if the changes are independent.
-    last: Option<(EntryId, Change)>,
+    last_committed: Option<(EntryId, Change)>,
     /// A read that checks whether the cluster still has `last_committed`. No change is sent until it completes.
     loss_check: Option<Question>,
     has_lost_writes: bool,
@@ -71,7 +71,7 @@ pub enum Outcome {
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { next: Some(next), maybe_sent_below: u64::MAX, ..Changes::default() }
+        Changes { session: Some(next), maybe_sent_below: u64::MAX, ..Changes::default() }
     }
 
     /// Resumes a session in which the store expects the sequence number `expected`. The last [`WINDOW`] changes before
@@ -92,7 +92,7 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let was_sent = self.next.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.maybe_sent_below);
+        let was_sent = self.session.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.maybe_sent_below);
         self.pending.push_back(Pending { change, copies: was_sent.into() });
     }
 
@@ -118,7 +118,7 @@ impl Changes {
 
     /// Removes the oldest pending change after its final reply, and returns its outcome.
     fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
-        self.next.iter_mut().for_each(|next| next.seq += 1);
+        self.session.iter_mut().for_each(|session| session.seq += 1);
         self.in_flight -= 1;
         self.pending.pop_front().map_or(Heard::More, |first| Heard::Done(outcome(first.change)))
     }
@@ -126,8 +126,8 @@ impl Changes {
     /// Fails `first` because the cluster has lost a committed change that precedes it.
     fn report_loss(&mut self, first: Change) -> Heard<Outcome> {
         self.has_lost_writes = true;
-        let last = self.last.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
-        Heard::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{last}")))
+        let detail = self.last_committed.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
+        Heard::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{detail}")))
     }
 }
 
@@ -154,7 +154,7 @@ fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
         (Answer::EndOfValues { changed, .. }, _) => {
             changed == id || changed.index > id.index && changed.term >= id.term
         }
-        (_, Some(entry @ Answer::Entry { id: found, .. })) => found == id && string(entry) == text,
+        (_, Some(entry @ Answer::Entry { id: entry_id, .. })) => entry_id == id && string(entry) == text,
         _ => false,
     }
 }
@@ -166,24 +166,24 @@ impl Exchange for Changes {
         self.in_flight = 0;
         // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
         // session has no earlier numbers, so the client must check with a read.
-        let is_new = self.next.is_none_or(|next| next.seq == 1);
-        self.loss_check = self.last.as_ref().filter(|_| is_new).map(loss_check_for);
+        let is_new = self.session.is_none_or(|session| session.seq == 1);
+        self.loss_check = self.last_committed.as_ref().filter(|_| is_new).map(loss_check_for);
     }
 
     fn unsent(&mut self) -> Vec<Request> {
         if let Some(loss_check) = &mut self.loss_check {
             return loss_check.unsent();
         }
-        let Some(Session { client, seq }) = self.next else {
+        let Some(Session { client, seq }) = self.session else {
             let is_sent = std::mem::replace(&mut self.in_flight, 1) > 0;
             return if is_sent { Vec::new() } else { vec![Request::Session] };
         };
-        let sent = std::mem::replace(&mut self.in_flight, self.pending.len());
+        let sent_count = std::mem::replace(&mut self.in_flight, self.pending.len());
         let send = |(seq, pending): (u64, &mut Pending)| {
             pending.copies += 1;
             pending.change.request(Some(Session { client, seq }))
         };
-        (seq..).zip(&mut self.pending).skip(sent).map(send).collect()
+        (seq..).zip(&mut self.pending).skip(sent_count).map(send).collect()
     }
 
     fn heard(&mut self, answer: Answer) -> Heard<Outcome> {
@@ -191,10 +191,10 @@ impl Exchange for Changes {
             return Heard::Retry("sent more answers than expected".to_string());
         };
         let (change, copies) = (first.change.clone(), first.copies);
-        if let Some((loss_check, last)) = self.loss_check.as_mut().zip(self.last.clone()) {
+        if let Some((loss_check, last)) = self.loss_check.as_mut().zip(self.last_committed.clone()) {
             return loss_check.heard(answer).and_then(|page| match contains_change(&last, &page) {
                 false => self.report_loss(change),
-                true if self.next.is_none() && copies > 0 => {
+                true if self.session.is_none() && copies > 0 => {
                     Heard::Done(Outcome::SessionExpired(change, EXPIRED.into()))
                 }
                 true => {
@@ -204,13 +204,13 @@ impl Exchange for Changes {
             });
         }
         match answer {
-            Answer::Session(client) if self.next.is_none() => {
-                (self.next, self.in_flight) = (Some(Session { client, seq: 1 }), 0);
+            Answer::Session(client) if self.session.is_none() => {
+                (self.session, self.in_flight) = (Some(Session { client, seq: 1 }), 0);
                 Heard::Done(Outcome::SessionOpened(client))
             }
-            other if self.next.is_none() => Heard::Unexpected(other),
+            other if self.session.is_none() => Heard::Unexpected(other),
             Answer::Appended(id) => {
-                self.last = (!self.are_independent).then_some((id, change));
+                self.last_committed = (!self.are_independent).then_some((id, change));
                 self.complete_first(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
             }
             // The change was applied so long ago that the store no longer remembers the entry.
@@ -228,15 +228,15 @@ impl Exchange for Changes {
             Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
                 if copies == 1 {
                     // The only copy was rejected, so neither this change nor a later one was applied. They can safely
-                    // move to a new session. (A session can be rejected if it was idle while a thousand others were active,
-                    // or if it is new and the node is lagging.)
+                    // move to a new session. (A session can be rejected if it was idle while a thousand others were
+                    // active, or if it is new and the node is lagging.)
                     self.pending.iter_mut().for_each(|pending| pending.copies = 0);
-                } else if self.last.is_none() {
+                } else if self.last_committed.is_none() {
                     return Heard::Done(Outcome::SessionExpired(change, text));
                 }
                 // Retry without a session. The next connection first checks that the cluster still has
                 // `last_committed`, so that a loss is reported to the user.
-                (self.next, self.maybe_sent_below) = (None, 0);
+                (self.session, self.maybe_sent_below) = (None, 0);
                 Heard::Retry(EXPIRED.to_string())
             }
             other => {

@@ -43,7 +43,7 @@ pub struct Probe {
     pub address: String,
     /// Whether to also send a `disk` request, which asks how long the node's current disk sync has been running.
     pub asks_disk: bool,
-    limit: Duration,
+    timeout: Duration,
     started_at: Duration,
     endpoint: usize,
     id: u64,
@@ -53,7 +53,7 @@ impl Probe {
     /// Returns the probe's timeout.
     #[doc(hidden)]
     pub fn limit(&self) -> Duration {
-        self.limit
+        self.timeout
     }
 }
 
@@ -82,7 +82,7 @@ pub struct Endpoint<C> {
     /// The term in which this node was the leader, if the client has since learned of a later leader. The node may
     /// still claim to be the leader of that term.
     pub(super) deposed_in: Option<Term>,
-    latest: ProbeResult<C>,
+    result: ProbeResult<C>,
     /// The id of the newest probe, while it is in flight.
     probe: Option<u64>,
     /// Results of probes up to this id (inclusive) are ignored.
@@ -98,7 +98,7 @@ pub struct Endpoint<C> {
 enum ProbeResult<C> {
     Unknown,
     Failed,
-    Answered(Box<Probed<C>>),
+    Succeeded(Box<Probed<C>>),
 }
 
 impl<C> Endpoint<C> {
@@ -111,7 +111,7 @@ impl<C> Endpoint<C> {
             was_slow: false,
             not_ready: None,
             deposed_in: None,
-            latest: ProbeResult::Unknown,
+            result: ProbeResult::Unknown,
             probe: None,
             outdated_up_to: 0,
             probed_at: None,
@@ -121,7 +121,7 @@ impl<C> Endpoint<C> {
     }
 
     pub(super) fn probed(&self) -> Option<&Probed<C>> {
-        if let ProbeResult::Answered(probed) = &self.latest { Some(probed) } else { None }
+        if let ProbeResult::Succeeded(probed) = &self.result { Some(probed) } else { None }
     }
 
     /// Returns the status from the latest probe, if that succeeded.
@@ -132,16 +132,16 @@ impl<C> Endpoint<C> {
     /// Returns the reason from the node's last "not ready" reply to the current request. A failed probe clears it.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
-        self.not_ready.as_ref().map(|(_, why)| why.as_str())
+        self.not_ready.as_ref().map(|(_, reason)| reason.as_str())
     }
 
     fn is_unknown(&self) -> bool {
-        matches!(self.latest, ProbeResult::Unknown)
+        matches!(self.result, ProbeResult::Unknown)
     }
 
     /// Returns whether the latest probe has failed.
     pub fn has_failed(&self) -> bool {
-        matches!(self.latest, ProbeResult::Failed)
+        matches!(self.result, ProbeResult::Failed)
     }
 
     /// Returns when the next probe is due. A probe that is still in flight after [`PROBE_TIMEOUT`] may have lost its
@@ -155,9 +155,9 @@ impl<C> Endpoint<C> {
 pub struct Endpoints<C> {
     pub all: Vec<Endpoint<C>>,
     /// The number of endpoints that come from the user's list.
-    listed: usize,
+    listed_count: usize,
     /// The nodes whose address was learned from a redirect.
-    redirected: BTreeSet<NodeId>,
+    redirects: BTreeSet<NodeId>,
     /// The cluster size that the nodes report.
     size: u64,
     last_probe_id: u64,
@@ -168,19 +168,19 @@ pub struct Endpoints<C> {
 impl<C> Endpoints<C> {
     pub(super) fn new(cluster: &Cluster) -> Endpoints<C> {
         let all: Vec<_> = cluster.members().map(|(_, address)| Endpoint::new(address)).collect();
-        let (listed, size) = (all.len(), cluster.size());
-        Endpoints { all, listed, redirected: BTreeSet::new(), size, last_probe_id: 0, prefers_freshest: false }
+        let (listed_count, size) = (all.len(), cluster.size());
+        Endpoints { all, listed_count, redirects: BTreeSet::new(), size, last_probe_id: 0, prefers_freshest: false }
     }
 
     /// Creates the next probe for the endpoint at `index`, and records it as in flight.
     pub(super) fn probe(&mut self, index: usize, now: Duration, asks_disk: bool) -> Probe {
         self.last_probe_id += 1;
         let endpoint = &mut self.all[index];
-        let limit =
+        let timeout =
             next_attempt_timeout(endpoint.probe.map_or(endpoint.latency, |_| endpoint.latency.max(PROBE_TIMEOUT)));
         (endpoint.probe, endpoint.probed_at) = (Some(self.last_probe_id), Some(now));
         let (address, asks_disk) = (endpoint.address.clone(), asks_disk && endpoint.supports_disk_request);
-        Probe { address, asks_disk, limit, started_at: now, endpoint: index, id: self.last_probe_id }
+        Probe { address, asks_disk, timeout, started_at: now, endpoint: index, id: self.last_probe_id }
     }
 
     /// Records the result of a probe. Returns the index of its endpoint, or `None` if the probe is outdated.
@@ -198,11 +198,11 @@ impl<C> Endpoints<C> {
                 }
                 endpoint.supports_disk_request &= !probe.asks_disk || probed.syncing.is_some();
                 endpoint.longest_sync = endpoint.longest_sync.max(probed.syncing.unwrap_or_default());
-                (endpoint.node, endpoint.latest, self.size) =
-                    (Some(node), ProbeResult::Answered(Box::new(probed)), size);
+                (endpoint.node, endpoint.result, self.size) =
+                    (Some(node), ProbeResult::Succeeded(Box::new(probed)), size);
             }
             Err(error) => {
-                (endpoint.problem, endpoint.not_ready, endpoint.latest) = (Some(error), None, ProbeResult::Failed)
+                (endpoint.problem, endpoint.not_ready, endpoint.result) = (Some(error), None, ProbeResult::Failed)
             }
         }
         Some(probe.endpoint)
@@ -211,7 +211,7 @@ impl<C> Endpoints<C> {
     /// Discards all probe results, closes their connections, and marks the probes in flight as outdated.
     pub(super) fn forget_probes(&mut self) {
         for endpoint in &mut self.all {
-            (endpoint.latest, endpoint.probe, endpoint.outdated_up_to) =
+            (endpoint.result, endpoint.probe, endpoint.outdated_up_to) =
                 (ProbeResult::Unknown, None, self.last_probe_id);
         }
     }
@@ -227,7 +227,7 @@ impl<C> Endpoints<C> {
     /// Adds the address from a redirect.
     pub(super) fn add(&mut self, leader: NodeId, address: &str) {
         let is_new = self.all.iter().all(|endpoint| endpoint.address != address);
-        if self.redirected.len() < MAX_CLUSTER_SIZE as usize && self.redirected.insert(leader) && is_new {
+        if self.redirects.len() < MAX_CLUSTER_SIZE as usize && self.redirects.insert(leader) && is_new {
             // Restart the search immediately.
             self.all.iter_mut().for_each(|endpoint| endpoint.probed_at = None);
             self.all.push(Endpoint::new(address));
@@ -251,14 +251,14 @@ impl<C> Endpoints<C> {
 
     /// Selects the endpoint that can serve the requests, and takes its connection. If `must_choose` is set, does not
     /// wait for probes that might find a better one.
-    pub(super) fn select(&mut self, whom: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
+    pub(super) fn select(&mut self, target: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
         // Nodes that replied "not ready" rank last. The oldest such reply comes first, so they are tried in turn.
         let rank = |i: &usize| (self.all[*i].not_ready.as_ref().map(|(when, _)| *when), self.all[*i].was_slow);
-        let first = |pred: &dyn Fn(&Endpoint<C>) -> bool| {
+        let best = |pred: &dyn Fn(&Endpoint<C>) -> bool| {
             (0..self.all.len()).filter(|index| pred(&self.all[*index])).min_by_key(rank)
         };
-        let with_status = |pred: &dyn Fn(&NodeStatus) -> bool| first(&|endpoint| endpoint.status().is_some_and(pred));
-        let index = match whom {
+        let with_status = |pred: &dyn Fn(&NodeStatus) -> bool| best(&|endpoint| endpoint.status().is_some_and(pred));
+        let index = match target {
             Whom::Leader => self.leader(must_choose),
             Whom::Anybody if self.prefers_freshest => self
                 .statuses()
@@ -266,14 +266,15 @@ impl<C> Endpoints<C> {
                 .min_by_key(|(index, status)| (rank(index), Reverse(status.applied), status.leader.is_none()))
                 .map(|(index, _)| index),
             Whom::Anybody if must_choose => with_status(&|status| !status.has_conflicting_log()),
-            Whom::Anybody => first(&|endpoint| {
+            Whom::Anybody => best(&|endpoint| {
                 !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
             }),
             Whom::One(node) => with_status(&|status| status.node == node),
             // If another node is the leader, this node replies with a redirect, and the request fails.
             Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
         }?;
-        let ProbeResult::Answered(probed) = std::mem::replace(&mut self.all[index].latest, ProbeResult::Unknown) else {
+        let ProbeResult::Succeeded(probed) = std::mem::replace(&mut self.all[index].result, ProbeResult::Unknown)
+        else {
             return None;
         };
         self.forget_probes();
@@ -289,7 +290,7 @@ impl<C> Endpoints<C> {
         let can_choose = must_choose || self.all_probed();
         // A deposed leader may still report that it is the leader. Wait for replies from a majority, because at least
         // one of them has the newest term.
-        if !can_choose && self.statuses().count() <= self.listed / 2 {
+        if !can_choose && self.statuses().count() <= self.listed_count / 2 {
             return None;
         }
         let with_leader = || self.statuses().filter(|(_, status)| status.leader.is_some());
@@ -308,18 +309,19 @@ impl<C> Endpoints<C> {
     fn needs_redirect(&self, follower: &NodeStatus) -> bool {
         let Some(leader) = follower.leader else { return false };
         let is_known =
-            self.redirected.contains(&leader) || self.all.iter().any(|endpoint| endpoint.node == Some(leader));
-        let list_is_short = (self.listed as u64) < self.size;
+            self.redirects.contains(&leader) || self.all.iter().any(|endpoint| endpoint.node == Some(leader));
+        let list_is_short = (self.listed_count as u64) < self.size;
         // The client did not find the leader at any address, but the follower is connected to it.
-        let runs_elsewhere = self.all_probed() && follower.peers.contains(&(leader, true));
-        !is_known && (list_is_short || runs_elsewhere)
+        let is_elsewhere = self.all_probed() && follower.peers.contains(&(leader, true));
+        !is_known && (list_is_short || is_elsewhere)
     }
 
     /// Returns the endpoint of `node`, or all candidates if its address is unknown.
     pub fn of(&self, node: NodeId) -> Vec<&Endpoint<C>> {
-        let known = self.all.iter().find(|endpoint| endpoint.node == Some(node));
-        let listed = self.all[..self.listed].get(node.0 as usize - 1).filter(|endpoint| endpoint.node.is_none());
-        match known.or(listed) {
+        let by_id = self.all.iter().find(|endpoint| endpoint.node == Some(node));
+        let by_order =
+            self.all[..self.listed_count].get(node.0 as usize - 1).filter(|endpoint| endpoint.node.is_none());
+        match by_id.or(by_order) {
             Some(endpoint) => vec![endpoint],
             None => self.all.iter().filter(|endpoint| endpoint.node.is_none()).collect(),
         }
@@ -328,7 +330,7 @@ impl<C> Endpoints<C> {
     /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
         let is_full = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|err| err.why == Why::Crowded);
-        let down = self.all[..self.listed].iter().filter(|endpoint| endpoint.has_failed() && !is_full(endpoint));
+        let down = self.all[..self.listed_count].iter().filter(|endpoint| endpoint.has_failed() && !is_full(endpoint));
         self.size.saturating_sub(down.count() as u64) > self.size / 2
     }
 }

@@ -24,7 +24,7 @@ pub struct LogReader {
     /// The index at which the next page starts, or `None` until the connected node has confirmed `last`.
     next: Option<Index>,
     /// The page request in flight.
-    question: Option<Question>,
+    request: Option<Question>,
 }
 
 /// The result of one request.
@@ -39,7 +39,7 @@ pub enum Read {
 
 impl LogReader {
     pub fn new(from: Index, local: bool) -> LogReader {
-        LogReader { from, local, last: None, next: None, question: None }
+        LogReader { from, local, last: None, next: None, request: None }
     }
 
     fn accept_page(&mut self, mut page: Page) -> Read {
@@ -48,8 +48,8 @@ impl LogReader {
             // The page starts with the reread entry, which may have several strings. Remove them, and compare the last
             // one with the last string returned.
             let is_repeat = |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
-            let repeated = page.items.partition_point(is_repeat);
-            if page.items.drain(..repeated).next_back() != Some(Answer::Entry { id, text }) {
+            let repeat_count = page.items.partition_point(is_repeat);
+            if page.items.drain(..repeat_count).next_back() != Some(Answer::Entry { id, text }) {
                 return if self.local && commit < id.index { Read::Behind(id) } else { Read::Replaced(id) };
             }
         }
@@ -65,18 +65,18 @@ impl Exchange for LogReader {
     type Outcome = Read;
 
     fn reconnected(&mut self) {
-        (self.next, self.question) = (None, None);
+        (self.next, self.request) = (None, None);
     }
 
     fn unsent(&mut self) -> Vec<Request> {
         let from = self.next.or(self.last.as_ref().map(|(id, _)| id.index)).unwrap_or(self.from);
-        self.question.get_or_insert_with(|| Question::page(Request::Log { from, local: self.local })).unsent()
+        self.request.get_or_insert_with(|| Question::page(Request::Log { from, local: self.local })).unsent()
     }
 
     fn heard(&mut self, answer: Answer) -> Heard<Read> {
-        let Some(question) = &mut self.question else { return Heard::Unexpected(answer) };
-        question.heard(answer).and_then(|page| {
-            self.question = None;
+        let Some(request) = &mut self.request else { return Heard::Unexpected(answer) };
+        request.heard(answer).and_then(|page| {
+            self.request = None;
             Heard::Done(self.accept_page(page))
         })
     }

@@ -38,7 +38,7 @@ pub enum Why {
 }
 
 impl Why {
-    fn words(self) -> &'static str {
+    fn message(self) -> &'static str {
         match self {
             Why::NoSuchName => "name does not resolve (stopped or disconnected)",
             Why::Refused => "connection refused",
@@ -65,19 +65,19 @@ impl Why {
 
 impl From<Why> for NoAnswer {
     fn from(why: Why) -> NoAnswer {
-        NoAnswer { why, words: why.words().to_string() }
+        NoAnswer { why, words: why.message().to_string() }
     }
 }
 
 impl From<String> for NoAnswer {
-    fn from(words: String) -> NoAnswer {
-        NoAnswer { why: Why::Other, words }
+    fn from(message: String) -> NoAnswer {
+        NoAnswer { why: Why::Other, words: message }
     }
 }
 
 impl From<&str> for NoAnswer {
-    fn from(words: &str) -> NoAnswer {
-        words.to_string().into()
+    fn from(message: &str) -> NoAnswer {
+        message.to_string().into()
     }
 }
 

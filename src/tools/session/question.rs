@@ -14,7 +14,7 @@ pub struct Question {
     is_end: fn(&Answer) -> bool,
     is_sent: bool,
     /// The number of sent copies of the request that got no definite reply.
-    unanswered: u32,
+    unanswered_copies: u32,
     /// The reply lines received so far on the current connection.
     items: Vec<Answer>,
 }
@@ -35,7 +35,7 @@ pub fn string(line: &Answer) -> Option<&Arc<str>> {
 
 impl Question {
     pub fn new(request: Request, is_end: fn(&Answer) -> bool) -> Question {
-        Question { request, is_end, is_sent: false, unanswered: 0, items: Vec::new() }
+        Question { request, is_end, is_sent: false, unanswered_copies: 0, items: Vec::new() }
     }
 
     /// Creates a question for a paged request: `log`, `get` or `keys`.
@@ -67,7 +67,7 @@ impl Exchange for Question {
         if std::mem::replace(&mut self.is_sent, true) {
             return Vec::new();
         }
-        self.unanswered += 1;
+        self.unanswered_copies += 1;
         vec![self.request.clone()]
     }
 
@@ -77,7 +77,7 @@ impl Exchange for Question {
             return Heard::More;
         }
         let is_end = (self.is_end)(&answer);
-        self.unanswered = self.unanswered.saturating_sub(u32::from(is_end || is_rejection(&answer)));
+        self.unanswered_copies = self.unanswered_copies.saturating_sub(u32::from(is_end || is_rejection(&answer)));
         match is_end {
             true => Heard::Done(Page { items: std::mem::take(&mut self.items), end: answer }),
             false => Heard::Unexpected(answer),
@@ -86,6 +86,6 @@ impl Exchange for Question {
 
     fn may_be_committed(&self) -> bool {
         // Only `readmit`, which accepts a node again after it has lost its disk, appends an entry to the log.
-        matches!(self.request, Request::Readmit { .. }) && self.unanswered > 0
+        matches!(self.request, Request::Readmit { .. }) && self.unanswered_copies > 0
     }
 }

@@ -98,7 +98,7 @@ struct Link<C> {
     /// The node's last log index when a probe last found progress.
     last_index: Index,
     /// The number of probes that have found progress since the last reply.
-    probes: u32,
+    progress_probes: u32,
     /// Whether part of a reply has arrived.
     is_receiving: bool,
 }
@@ -108,13 +108,13 @@ impl<C> Link<C> {
     fn is_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
         // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
         // that an earlier probe saw. Such a probe does not count as progress.
-        let same_sync = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
-        let same_entries = status.leads() && status.applied < self.last_index;
-        if !same_sync && !same_entries {
-            (self.last_index, self.probes) = (status.last.index, self.probes + 1);
+        let is_syncing = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
+        let has_backlog = status.leads() && status.applied < self.last_index;
+        if !is_syncing && !has_backlog {
+            (self.last_index, self.progress_probes) = (status.last.index, self.progress_probes + 1);
         }
         let min_probes = if self.is_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
-        self.probes >= min_probes.max(limit)
+        self.progress_probes >= min_probes.max(limit)
     }
 }
 
@@ -160,8 +160,8 @@ impl<C> Route<C> {
     /// Returns the next action for the caller to perform.
     pub fn next(&mut self, now: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
         let deadline = self.started_at + self.timeout;
-        let selection = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
-        let selection_deadline = self.quiet_since + selection.min(self.timeout / 2);
+        let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
+        let selection_deadline = self.quiet_since + wait.min(self.timeout / 2);
         if now >= deadline {
             return Step::GiveUp;
         }
@@ -170,7 +170,8 @@ impl<C> Route<C> {
                 self.endpoints.select(self.whom, now >= selection_deadline)
             {
                 let (last_index, is_read, is_receiving) = (status.last.index, false, false);
-                self.link = Some(Link { connection, endpoint, last_index, status, is_read, probes: 0, is_receiving });
+                self.link =
+                    Some(Link { connection, endpoint, last_index, status, is_read, progress_probes: 0, is_receiving });
                 self.quiet_since = now;
                 exchange.reconnected();
             } else if !self.retries && self.endpoints.is_search_exhausted(self.waited(now) >= self.timeout / 10) {
@@ -201,8 +202,8 @@ impl<C> Route<C> {
             Some(_) => (CHECK_INTERVAL, self.quiet_since + CHECK_INTERVAL),
             None => (SEARCH_INTERVAL, Duration::ZERO),
         };
-        let all = self.endpoints.all.iter().enumerate();
-        all.map(|(index, endpoint)| (endpoint.next_probe_at(interval).max(earliest), index)).min()
+        let endpoints = self.endpoints.all.iter().enumerate();
+        endpoints.map(|(index, endpoint)| (endpoint.next_probe_at(interval).max(earliest), index)).min()
     }
 
     /// Handles the result of a probe, and disconnects if it shows that the connected node will not reply.
@@ -213,7 +214,7 @@ impl<C> Route<C> {
         // Unlike `disconnect`, keep the probe results: one of them may hold the connection to the next node.
         if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(reason);
-            (self.quiet_since, self.max_probes) = (now, self.max_probes.max(link.probes));
+            (self.quiet_since, self.max_probes) = (now, self.max_probes.max(link.progress_probes));
         }
     }
 
@@ -260,7 +261,7 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
-            self.max_probes = self.max_probes.max(std::mem::take(&mut link.probes));
+            self.max_probes = self.max_probes.max(std::mem::take(&mut link.progress_probes));
             if std::mem::replace(&mut link.is_receiving, true) {
                 self.started_at += now.saturating_sub(self.quiet_since);
             }
@@ -359,10 +360,10 @@ impl<C> Route<C> {
             Whom::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
             Whom::Anybody | Whom::One(_) => connected == Some(*index),
         };
-        let slow =
+        let slow_nodes =
             self.endpoints.all.iter().enumerate().filter(|(i, endpoint)| is_relevant(i) && self.is_slow(endpoint));
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
-        slow.max_by_key(|(index, endpoint)| (connected == Some(*index), endpoint.longest_sync))?.1.node
+        slow_nodes.max_by_key(|(index, endpoint)| (connected == Some(*index), endpoint.longest_sync))?.1.node
     }
 
     /// Returns whether the endpoint's disk is slow. A short timeout lowers the threshold below [`SLOW_SYNC`].

@@ -16,9 +16,9 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 const TICK: Duration = Duration::from_millis(10);
 
 /// The state of the mock node at one of the addresses `a:1`, `a:2`, …
+/// `syncing` is how long its current disk sync has been running.
 #[derive(Clone)]
 enum Node {
-    /// The node replies to probes. `syncing` is how long its current disk sync has been running.
     Up { status: Box<NodeStatus>, syncing: Duration },
     Frozen,
     Down,
@@ -45,7 +45,7 @@ fn slow(node: Node) -> Node {
 struct Client {
     route: Route<String>,
     /// The client's operation: a single request.
-    question: Question,
+    operation: Question,
     nodes: Vec<Node>,
     now: Duration,
     /// The probes of frozen nodes, with their start times.
@@ -57,7 +57,7 @@ impl Client {
         let route = Route::new(&Cluster::parse(list).unwrap(), whom, Duration::from_secs(30), Duration::ZERO);
         Client {
             route,
-            question: Question::page(request),
+            operation: Question::page(request),
             nodes: nodes.into(),
             now: Duration::ZERO,
             hung_probes: Vec::new(),
@@ -76,7 +76,7 @@ impl Client {
                 self.hung_probes.extract_if(.., |(since, probe)| *since + probe.limit() <= self.now).collect();
             timed_out.iter().for_each(|(_, probe)| self.route.probed(self.now, probe, Err(Why::Silent.into())));
             let waited = (self.now - started_at).as_millis();
-            match self.route.next(self.now, &mut self.question) {
+            match self.route.next(self.now, &mut self.operation) {
                 Step::Probe(probe) => self.probe(probe),
                 Step::Exchange { connection, requests, .. } if !requests.is_empty() => {
                     return (Some(connection.clone()), waited);
@@ -100,15 +100,15 @@ impl Client {
     }
 
     fn receive(&mut self, line: &str) -> Result<(), String> {
-        self.route.received(self.now, Answer::decode(line).unwrap(), &mut self.question).map(drop)
+        self.route.received(self.now, Answer::decode(line).unwrap(), &mut self.operation).map(drop)
     }
 }
 
-fn sent_to(address: &str, after: u128) -> (Option<String>, u128) {
-    (Some(address.to_string()), after)
+fn sent_to(address: &str, after_ms: u128) -> (Option<String>, u128) {
+    (Some(address.to_string()), after_ms)
 }
 
-fn log(local: bool) -> Request {
+fn read(local: bool) -> Request {
     Request::Log { from: 1, local }
 }
 
@@ -140,11 +140,11 @@ fn the_leader_of_a_newer_term_gets_the_request_at_the_first_probe() {
 #[test]
 fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
     let nodes = [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)];
-    for (mut client, after) in
-        [(Client::for_write(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, log(false), nodes), 7000)]
+    for (mut client, after_ms) in
+        [(Client::for_write(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, read(false), nodes), 7000)]
     {
         client.run_until_sent();
-        assert_eq!(client.run_until_sent(), sent_to("a:1", after));
+        assert_eq!(client.run_until_sent(), sent_to("a:1", after_ms));
     }
 }
 
@@ -154,17 +154,17 @@ fn a_request_that_is_slow_to_send_gets_twice_the_time_at_each_attempt() {
     client.run_until_sent();
     assert_eq!(
         [client.run_until_sent(), client.run_until_sent(), client.run_until_sent()],
-        [3000, 6000, 12_000].map(|after| sent_to("a:1", after))
+        [3000, 6000, 12_000].map(|after_ms| sent_to("a:1", after_ms))
     );
 }
 
 #[test]
 fn a_probe_gets_twice_the_time_of_the_last_one() {
-    let mut client = Client::new("a:1", Whom::Leader, log(false), [Node::Frozen]);
+    let mut client = Client::new("a:1", Whom::Leader, read(false), [Node::Frozen]);
     let mut limits = Vec::new();
     for seconds in [3, 6, 5, 0, 0] {
         client.now += Duration::from_millis(200);
-        let Step::Probe(probe) = client.route.next(client.now, &mut client.question) else { panic!("{limits:?}") };
+        let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) else { panic!("{limits:?}") };
         client.now += Duration::from_secs(seconds);
         client.route.probed(client.now, &probe, Err(Why::NoSuchName.into()));
         limits.push(probe.limit().as_secs());
@@ -174,11 +174,11 @@ fn a_probe_gets_twice_the_time_of_the_last_one() {
 
 #[test]
 fn a_slow_probe_does_not_delay_the_next_one() {
-    let mut client = Client::new("a:1", Whom::Leader, log(false), [Node::Frozen]);
+    let mut client = Client::new("a:1", Whom::Leader, read(false), [Node::Frozen]);
     assert_eq!(client.run_until_sent(), (None, 30_000));
     client.route.begin(client.now);
-    let Step::Probe(lost) = client.route.next(client.now + PROBE_TIMEOUT, &mut client.question) else { panic!() };
-    assert!(lost.limit() > 2 * PROBE_TIMEOUT);
+    let Step::Probe(probe) = client.route.next(client.now + PROBE_TIMEOUT, &mut client.operation) else { panic!() };
+    assert!(probe.limit() > 2 * PROBE_TIMEOUT);
     client.nodes[0] = node(1, 1, 1);
     assert_eq!(client.run_until_sent(), sent_to("a:1", 6000));
 }
@@ -202,7 +202,7 @@ fn a_leader_that_was_elected_again_keeps_its_connection() {
 
 #[test]
 fn a_redirect_is_followed_at_once() {
-    let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    let mut client = Client::new("a:2,a:3", Whom::Leader, read(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
     assert_eq!(client.receive("redirect node_1 a:1"), Ok(()));
     assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
@@ -210,22 +210,23 @@ fn a_redirect_is_followed_at_once() {
 
 #[test]
 fn a_slow_follower_is_left_for_another_one() {
-    let mut client = Client::new("a:2,a:3", Whom::Leader, log(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
+    let mut client =
+        Client::new("a:2,a:3", Whom::Leader, read(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
     assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
     assert_eq!(client.run_until_sent(), sent_to("a:3", 500));
 }
 
 #[test]
 fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
-    let mut short = Client::new("a:2", Whom::Leader, log(false), [node(1, 1, 1), node(2, 1, 1)]);
-    assert_eq!(short.run_until_sent(), sent_to("a:2", 0));
-    assert_eq!(short.receive("redirect node_1 b:1"), Ok(()));
-    assert_eq!(short.run_until_sent(), sent_to("b:1", 0));
+    let mut client = Client::new("a:2", Whom::Leader, read(false), [node(1, 1, 1), node(2, 1, 1)]);
+    assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
+    assert_eq!(client.receive("redirect node_1 b:1"), Ok(()));
+    assert_eq!(client.run_until_sent(), sent_to("b:1", 0));
 
-    let mut short = Client::new("a:2", Whom::Leader, log(false), [Node::Down, node(2, 1, 1)]);
-    short.run_until_sent();
-    assert_eq!(short.receive("redirect node_1 b:1"), Ok(()));
-    assert_eq!(short.run_until_sent(), (None, 30_000), "each request would be a line in the follower's log");
+    let mut client = Client::new("a:2", Whom::Leader, read(false), [Node::Down, node(2, 1, 1)]);
+    client.run_until_sent();
+    assert_eq!(client.receive("redirect node_1 b:1"), Ok(()));
+    assert_eq!(client.run_until_sent(), (None, 30_000), "no second request: the follower logs each one");
 
     assert_eq!(Client::for_write([Node::Down, node(2, 1, 1), node(3, 1, 1)]).run_until_sent(), (None, 30_000));
 
@@ -235,18 +236,18 @@ fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
     assert_eq!(
         Client::for_write([Node::Down, reaches_leader, node(3, 1, 1)]).run_until_sent(),
         sent_to("a:2", 0),
-        "a:1 is wrong"
+        "node_2 reaches the leader, so the listed address a:1 must be wrong"
     );
 }
 
 #[test]
 fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let nodes = [node(3, 1, 1), node(1, 1, 1), Node::Down];
-    let mut client = Client::new("a:1,a:2,a:3", Whom::OneAsLeader(NodeId(3)), log(false), nodes.clone());
+    let mut client = Client::new("a:1,a:2,a:3", Whom::OneAsLeader(NodeId(3)), read(false), nodes.clone());
     assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
     assert!(client.receive("redirect node_1 a:2").is_err());
 
-    let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), log(true), nodes);
+    let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), read(true), nodes);
     client.route.retries = false;
     assert_eq!(client.run_until_sent(), (None, 0));
     assert_eq!(client.route.endpoints().of(NodeId(2))[0].address, "a:3");
@@ -259,7 +260,7 @@ fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
         (Node::Frozen, node(3, 3, 1), sent_to("a:3", 500)),
         (slow(node(2, 3, 1)), slow(node(3, 3, 1)), (None, 30_000)),
     ] {
-        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [Node::Down, node(2, 3, 1), third]);
+        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, read(true), [Node::Down, node(2, 3, 1), third]);
         assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
         client.nodes[1] = second;
         assert_eq!(client.run_until_sent(), expected);
@@ -268,7 +269,7 @@ fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
 
 #[test]
 fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
-    let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, log(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
+    let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
     for address in ["a:1", "a:3", "a:1", "a:3"] {
         assert_eq!(client.run_until_sent().0.as_deref(), Some(address));
         assert_eq!(client.receive("error no-leader not ready: so it is"), Ok(()));
@@ -278,18 +279,19 @@ fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
 #[test]
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
     for whom in [Whom::One(NodeId(1)), Whom::OneAsLeader(NodeId(1))] {
-        let mut client = Client::new("a:1,a:2,a:3", whom, log(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
+        let mut client = Client::new("a:1,a:2,a:3", whom, read(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
         assert_eq!((client.run_until_sent().0, client.route.slow_disk()), (None, None));
     }
 }
 
 #[test]
 fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
-    for (others, blamed) in [([slow(node(2, 1, 1)), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)] {
+    for (others, expected) in [([slow(node(2, 1, 1)), Node::Down], Some(NodeId(1))), ([Node::Frozen, Node::Down], None)]
+    {
         let [second, third] = others;
         let mut client = Client::for_write([slow(node(1, 1, 1)), second, third]);
         client.run_until_sent();
         client.run_until_sent();
-        assert_eq!(client.route.slow_disk(), blamed);
+        assert_eq!(client.route.slow_disk(), expected);
     }
 }
