@@ -180,7 +180,7 @@ fn rotate_and_publish_snapshot() {
     let (mut wal, mut history) = sample_log(&dir);
     let (wal1_len, syncs) = (wal.log_bytes(), wal.syncs());
     let job = history.rotate(&mut wal, 5).unwrap();
-    assert_eq!((wal.syncs(), wal.active.last_batch), (syncs + 1, 2));
+    assert_eq!((wal.syncs(), wal.active.last_batch_number), (syncs + 1, 2));
     let wal2_len = read_trimmed(&wal.active.path).len() as u64;
     assert_eq!(wal.log_bytes(), wal1_len + wal2_len, "no snapshot covers the first file yet");
     history.append(&mut wal, &[entry(8, 3, "eight")]);

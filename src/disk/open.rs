@@ -96,8 +96,8 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     lengths.retain(|(number, _)| *number < state.active);
     // A file's header is its first batch. Every file after `wal.1` continues with an *opening batch*, which repeats the
     // state that its snapshot does not cover.
-    let (last_batch, opening_len) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
-    let active = ActiveFile { file, path, number: state.active, last_batch, len, opening_len };
+    let (last_batch_number, opening_batch_end) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
+    let active = ActiveFile { file, path, number: state.active, last_batch_number, len, opening_batch_end };
     let (commit_file, committed) = CommitFile::open(dir);
     let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, commit_file);
     let new_disk = state.log.owner.is_none();

@@ -290,13 +290,13 @@ fn new_directory_is_created_and_reopened() {
         opened.wal.append(&batch).unwrap();
     }
     opened.wal.append(&[]).unwrap();
-    assert_eq!((opened.wal.syncs(), opened.wal.active.last_batch), (6, 6), "one per batch, plus startup");
+    assert_eq!((opened.wal.syncs(), opened.wal.active.last_batch_number), (6, 6), "one per batch, plus startup");
     assert_eq!(opened.wal.log_bytes(), read_trimmed(&opened.wal.active.path).len() as u64);
     drop(opened.wal);
 
     let reopened = open(&nested, NODE, CLUSTER_SIZE).unwrap();
     assert_eq!((reopened.persistent, reopened.disk), (state_after(&batches()), opened.disk));
-    assert_eq!((reopened.notes, reopened.wal.active.last_batch), (vec![], 6));
+    assert_eq!((reopened.notes, reopened.wal.active.last_batch_number), (vec![], 6));
     drop(reopened.wal);
     let other = dir.open().unwrap();
     assert_ne!(other.disk, opened.disk, "each directory has its own id");

@@ -50,11 +50,11 @@ pub(super) struct ActiveFile {
     /// The `N` in `wal.N`.
     pub(super) number: u64,
     /// The number of the last batch in the file.
-    pub(super) last_batch: u64,
+    pub(super) last_batch_number: u64,
     /// The number of bytes written, which is also the offset of the next batch.
     pub(super) len: u64,
     /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
-    pub(super) opening_len: u64,
+    pub(super) opening_batch_end: u64,
 }
 
 /// The outcome of [`Wal::publish`].
@@ -156,7 +156,7 @@ impl Wal {
 
     /// Encodes `records` as the next batch, writes it to the active file, and syncs the file.
     fn write_batch(&mut self, records: &[Record]) -> Result<(), DiskError> {
-        let batch = self.active.last_batch + 1;
+        let batch = self.active.last_batch_number + 1;
         self.buffer.clear();
         log_text::encode_batch(batch, records, &mut self.buffer);
         self.extend_file(self.buffer.len() as u64);
@@ -168,7 +168,7 @@ impl Wal {
         self.syncs += 1;
         file.sync_data().map_err(|error| to_error("sync", error))?;
 
-        self.active.last_batch = batch;
+        self.active.last_batch_number = batch;
         self.entries += records.iter().filter(|record| matches!(record, Record::Entry(_))).count() as u64;
         self.active.len += self.buffer.len() as u64;
         self.reset_buffer();
@@ -259,7 +259,7 @@ impl Wal {
         let _ = self.active.file.set_len(self.active.len);
         self.sealed.push((self.active.number, self.active.len));
         let len = self.buffer.len() as u64;
-        self.active = ActiveFile { file, path, number, last_batch: OPENING_BATCH, len, opening_len: len };
+        self.active = ActiveFile { file, path, number, last_batch_number: OPENING_BATCH, len, opening_batch_end: len };
         (self.file_len, self.sealed_bytes_at_startup) = (len, 0);
         self.reset_buffer();
         Ok(())
@@ -304,7 +304,7 @@ impl Wal {
 
     /// Returns the number of bytes appended to the active file after its opening batch.
     pub fn active_bytes(&self) -> u64 {
-        self.active.len - self.active.opening_len
+        self.active.len - self.active.opening_batch_end
     }
 
     /// Swaps the active file's handle, so that a test can inject I/O errors.

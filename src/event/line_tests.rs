@@ -9,7 +9,7 @@ use super::*;
 use crate::effort::cases;
 use crate::event::Span;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
+use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};
 
 /// Example lines. There is at least one for each line format, that is, for each row of the `facts!` table in line.rs.

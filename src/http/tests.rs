@@ -3,7 +3,7 @@
 use super::server::serve;
 use super::*;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::corrupt;
+use crate::text::round_trip_tests::corrupt;
 use crate::wire::slots::Slots;
 use std::io::Write;
 use std::net::TcpListener;

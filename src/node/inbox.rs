@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
-use super::answers::ReplyWriter;
-use super::answers::reply::Reply;
 use super::queue::Queue;
+use super::replies::ReplyWriter;
+use super::replies::reply::Reply;
 use crate::disk::{DiskError, Made, Received};
 use crate::raft::ready::Input;
 use crate::types::SnapshotMeta;
@@ -33,7 +33,7 @@ pub enum SnapshotResult {
     /// The outcome of writing a snapshot of the state machine. `Made` is the new file, which is not in use yet.
     Made(Result<Made, DiskError>),
     /// The outcome of verifying the current snapshot file.
-    Checked(Result<(), String>),
+    Verified(Result<(), String>),
     /// The outcome of storing a chunk of a leader's snapshot. `Received` tells whether the snapshot is complete.
     Stored(SnapshotMeta, Result<Received, DiskError>),
 }

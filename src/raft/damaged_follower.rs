@@ -17,7 +17,7 @@ impl Raft {
     pub(super) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         let Some(progress) = leader.progress.get_mut(&follower) else { return false };
-        if prev.index > progress.acknowledged {
+        if prev.index > progress.acknowledged_index {
             return true;
         }
         if round <= progress.acknowledged_round {

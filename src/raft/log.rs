@@ -22,17 +22,17 @@ pub struct Log {
     /// node that has lost its data ([`crate::trust`]).
     disk_entries: DiskEntries,
     /// The entries up to this index were loaded at startup, and have not been replaced since.
-    recovered: Index,
+    recovered_index: Index,
     /// The entries up to this index are synced to disk.
-    durable: Index,
+    durable_index: Index,
     /// The batches that are being written, oldest first, each with its number and the last index that it makes durable.
     /// A truncation lowers these indexes: an entry that is appended after it is not in these batches, even if it reuses
     /// one of their indexes.
-    pending: VecDeque<(u64, Index)>,
+    pending_batches: VecDeque<(u64, Index)>,
     /// The number of the last batch, or 0 at startup.
-    last_batch: u64,
+    last_batch_number: u64,
     /// The number of the last batch with a record other than an entry, such as a vote. 0 at startup.
-    last_metadata_batch: u64,
+    last_metadata_batch_number: u64,
 }
 
 impl Log {
@@ -40,8 +40,8 @@ impl Log {
     pub fn recover(persistent: &mut Persistent) -> Log {
         let mut log = Log { base: persistent.base, base_checksum: persistent.base_sum, ..Log::default() };
         std::mem::take(&mut persistent.entries).into_iter().for_each(|entry| log.push(entry));
-        log.durable = log.last().index;
-        log.recovered = log.durable;
+        log.durable_index = log.last().index;
+        log.recovered_index = log.durable_index;
         log
     }
 
@@ -143,12 +143,12 @@ impl Log {
             self.checksums = VecDeque::new();
             self.disk_entries.clear();
             self.base = last;
-            self.recovered = self.recovered.min(last.index);
+            self.recovered_index = self.recovered_index.min(last.index);
             std::mem::take(&mut self.entries)
         };
         self.base_checksum = checksum;
-        self.durable = last.index;
-        self.pending.iter_mut().for_each(|(_, durable)| *durable = last.index);
+        self.durable_index = last.index;
+        self.pending_batches.iter_mut().for_each(|(_, durable)| *durable = last.index);
         removed
     }
 
@@ -166,45 +166,45 @@ impl Log {
         self.entries.truncate(position);
         self.checksums.truncate(position);
         self.disk_entries.retain(|index, _| *index < from);
-        self.recovered = self.recovered.min(from - 1);
-        self.durable = self.durable.min(from - 1);
-        self.pending.iter_mut().for_each(|(_, durable)| *durable = (*durable).min(from - 1));
+        self.recovered_index = self.recovered_index.min(from - 1);
+        self.durable_index = self.durable_index.min(from - 1);
+        self.pending_batches.iter_mut().for_each(|(_, durable)| *durable = (*durable).min(from - 1));
         Record::Truncate { from }
     }
 
     /// Records that `records` are being written as the next batch, and returns its number. Once that batch is synced,
     /// all entries that are in the log now are durable.
     pub fn start_batch(&mut self, records: &[Record]) -> u64 {
-        self.last_batch += 1;
+        self.last_batch_number += 1;
         if !records.iter().all(|record| matches!(record, Record::Entry(_))) {
-            self.last_metadata_batch = self.last_batch;
+            self.last_metadata_batch_number = self.last_batch_number;
         }
-        self.pending.push_back((self.last_batch, self.last().index));
-        self.last_batch
+        self.pending_batches.push_back((self.last_batch_number, self.last().index));
+        self.last_batch_number
     }
 
     /// Marks all batches up to this one as synced.
     pub fn persisted(&mut self, batch: u64) {
-        assert!(batch <= self.last_batch, "batch {batch} of {}", self.last_batch);
-        while let Some((_, last)) = self.pending.pop_front_if(|(number, _)| *number <= batch) {
-            self.durable = self.durable.max(last);
+        assert!(batch <= self.last_batch_number, "batch {batch} of {}", self.last_batch_number);
+        while let Some((_, last)) = self.pending_batches.pop_front_if(|(number, _)| *number <= batch) {
+            self.durable_index = self.durable_index.max(last);
         }
     }
 
     /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent
     /// meanwhile.
     pub fn has_unsynced_metadata(&self) -> bool {
-        self.pending.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch)
+        self.pending_batches.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch_number)
     }
 
     /// Returns the last index up to which the log is unchanged since startup.
     pub fn recovered(&self) -> Index {
-        self.recovered
+        self.recovered_index
     }
 
     /// Returns the last index that is synced to disk.
     pub fn durable(&self) -> Index {
-        self.durable
+        self.durable_index
     }
 }
 

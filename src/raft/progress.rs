@@ -70,7 +70,7 @@ pub struct Progress {
     pub match_index: Index,
     /// The highest index that the follower has acknowledged. If the follower rejects that entry, `match_index` is reset
     /// at once, but this index only when a second rejection confirms the loss (`damaged_follower.rs`).
-    pub acknowledged: Index,
+    pub acknowledged_index: Index,
     /// The leader's round when that acknowledgement arrived.
     pub acknowledged_round: u64,
     /// Figure 2's nextIndex: the next entry to send.
@@ -94,7 +94,7 @@ impl Progress {
     pub fn new(next_index: Index, now: Duration) -> Progress {
         Progress {
             match_index: 0,
-            acknowledged: 0,
+            acknowledged_index: 0,
             acknowledged_round: 0,
             next_index,
             last_contact: now,
@@ -136,13 +136,13 @@ impl Progress {
         if self.flow.forget() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
             self.flow.shrink_batch_limit();
         }
-        let last = if self.acknowledged == 0 { log.last().index } else { self.acknowledged };
+        let last = if self.acknowledged_index == 0 { log.last().index } else { self.acknowledged_index };
         self.probe(last.max(log.base().index) + 1);
     }
 
     /// Forgets the follower's acknowledgements, after it has lost data.
     pub fn reset_match(&mut self) {
-        (self.match_index, self.acknowledged) = (0, 0);
+        (self.match_index, self.acknowledged_index) = (0, 0);
     }
 
     pub fn record_reply(&mut self, now: Duration, round: u64) {
@@ -159,8 +159,8 @@ impl Progress {
     /// Updates the mode and the flow control after the follower has acknowledged `index`. Call it after updating
     /// `match_index`. `round` is the leader's current round.
     pub fn update_flow(&mut self, old_match_index: Index, index: Index, round: u64) {
-        if index > self.acknowledged {
-            (self.acknowledged, self.acknowledged_round) = (index, round);
+        if index > self.acknowledged_index {
+            (self.acknowledged_index, self.acknowledged_round) = (index, round);
         }
         if index > old_match_index {
             self.flow.grow_batch_limit();

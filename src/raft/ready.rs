@@ -29,8 +29,8 @@ pub enum Input {
     Readmit { token: Token, node: NodeId },
     /// All batches of records up to this one are synced.
     Persisted { batch: u64 },
-    /// A peer has sent its hello on this node's outbound connection. Followers exchange no other messages with each
-    /// other, so this is how a future leader learns the disks of all nodes.
+    /// A peer has sent its hello on this node's new outbound connection, or has resent it after a change. A follower
+    /// may never get a message from another follower, so this is how a future leader learns the disks of all nodes.
     Hello { hello: Hello },
     /// An inbound connection from the peer was closed.
     HungUp { peer: NodeId },
@@ -47,7 +47,7 @@ pub enum Input {
     /// `goes_on` is true if the snapshot extends this node's applied state. It is false only if the nodes were restored
     /// from backups of different ages, and their logs have diverged.
     SnapshotStored { meta: SnapshotMeta, identity: Identity, goes_on: bool },
-    /// A leader's snapshot was discarded: it is corrupt, a chunk is out of order, or the disk is full.
+    /// A leader's snapshot was discarded: it is corrupt, a chunk is out of order, or the disk or the queue is full.
     SnapshotBroken { meta: SnapshotMeta, why: String },
     /// Continue: requests a step without any new event, for example to apply the remaining committed entries.
     GoOn,

@@ -122,7 +122,7 @@ impl Raft {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
         self.ready.records.push(self.log.append(Entry { id, command }));
-        self.report_appended_later(id.index);
+        self.defer_append_report(id.index);
     }
 
     /// Redirects a client to the leader, if this node knows one (§8).

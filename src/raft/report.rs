@@ -88,7 +88,7 @@ impl Raft {
     }
 
     /// Defers the APPEND line of a client's entry until `report_appended`.
-    pub(super) fn report_appended_later(&mut self, index: Index) {
+    pub(super) fn defer_append_report(&mut self, index: Index) {
         self.output.first_unlogged_append.get_or_insert(index);
     }
 

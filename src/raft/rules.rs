@@ -1,8 +1,8 @@
 //! The conditions of Figure 2 of the Raft paper, and of its extensions, as small pure functions.
 //!
 //! `election.rs` and `replication.rs` quote each rule of the figure, and call the condition for it here. The conditions
-//! are trait methods, so that a test can replace one with a wrong version: see `tools/play/bugs.rs`, and
-//! `tests/simulation/bugs.rs` for the bugs that the simulation must catch. A real node uses [`Paper`].
+//! are trait methods, so that one can be replaced with a wrong version: for the exercises in `tools/play/bugs.rs`, and
+//! for the bugs that the simulation must catch in `tests/simulation/bugs.rs`. A real node uses [`Paper`].
 
 use std::time::Duration;
 
@@ -95,8 +95,8 @@ pub trait Rules: TrustRules {
         first_of_term.map_or(Conflict::Lacks(last + 1), Conflict::Term)
     }
 
-    /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, it retries after
-    /// its last one, `last_of_term`. Otherwise it retries at the index in the hint.
+    /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, the logs can match
+    /// up to its last one, `last_of_term`. Otherwise they differ from the index in the hint on.
     fn next_index(&self, conflict: Conflict, last_of_term: Option<Index>) -> Index {
         last_of_term.map_or(conflict.index(), |last| last + 1)
     }

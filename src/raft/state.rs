@@ -117,9 +117,9 @@ pub enum State {
     Leader(Leader),
 }
 
-/// The replies in one election or pre-vote. An election never counts pre-votes, or replies from older terms. A delayed
-/// pre-vote reply can be counted when the pre-vote is retried in the same term. At worst, that causes an unnecessary
-/// election.
+/// The replies in one election or pre-vote. An election never counts pre-votes, or replies from older terms. Pre-votes
+/// carry no round number, so a delayed reply can count in a retry in the same term. At worst, that causes an
+/// unnecessary election.
 #[derive(Clone, Debug)]
 pub struct Tally {
     /// For each node that has replied, whether it granted its vote.

@@ -54,7 +54,7 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's hello on a new outbound connection.
+    /// Handles a peer's hello, from a new outbound connection or resent after a change.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
         self.trust.on_disconnect(hello.node);
         if self.peers().contains(&hello.node) {

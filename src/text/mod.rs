@@ -16,10 +16,10 @@ mod lock;
 mod nearest;
 mod quote;
 pub mod random;
+#[cfg(test)]
+pub mod round_trip_tests;
 mod search;
 mod str_enum;
-#[cfg(test)]
-pub mod symmetry_tests;
 mod time;
 mod token;
 pub mod utf16;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::text::random::Random;
-use crate::text::symmetry_tests::{assert_canonical, assert_round_trip, random_text};
+use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
 
 const REQUESTS: &[&str] = &[
     "append \"x\"",

@@ -177,7 +177,7 @@ fn read_session(tokens: &mut Tokens) -> Result<Option<Session>, TextError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::symmetry_tests::{assert_canonical, assert_round_trip};
+    use crate::text::round_trip_tests::{assert_canonical, assert_round_trip};
     use crate::types::{ClientId, EntryId, MAX_NUMBER, NodeId};
 
     const ENTRIES: &[&str] = &[

@@ -1,7 +1,7 @@
 //! Tests of the encoders and parsers for the messages between nodes, and for their handshake line (`hello`).
 
 use super::*;
-use crate::text::symmetry_tests::{assert_canonical, assert_round_trip};
+use crate::text::round_trip_tests::{assert_canonical, assert_round_trip};
 use crate::types::message::{CHUNK_BYTES, MAX_APPEND_BYTES};
 use crate::types::{Command, MAX_NUMBER};
 

@@ -25,7 +25,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
     ("Leader", "progress round", "pending_writes pending_bytes heartbeat_due starts_round pending_reads"),
     (
         "Progress",
-        "match_index acknowledged acknowledged_round next_index commit_sent mode",
+        "match_index acknowledged_index acknowledged_round next_index commit_sent mode",
         "last_contact round transfer is_receiving flow",
     ),
     ("Follower", "leader", ""),
@@ -33,7 +33,8 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Log",
         "entries",
-        "base base_checksum checksums disk_entries recovered durable pending last_batch last_metadata_batch",
+        "base base_checksum checksums disk_entries recovered_index durable_index pending_batches \
+         last_batch_number last_metadata_batch_number",
     ),
     ("Trust", "identity last_hello untrusted", "local rules refused_by"),
     // Stories are too short to fill it.
@@ -79,7 +80,7 @@ impl Raft {
                     let mut one = Mix::new();
                     one.add(names.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
                     let is_new = u64::from(leader.round > progress.acknowledged_round);
-                    one.add(progress.acknowledged << 40 | is_new << 20 | progress.commit_sent);
+                    one.add(progress.acknowledged_index << 40 | is_new << 20 | progress.commit_sent);
                     one.add(match progress.mode {
                         Mode::Probe { in_flight: asked } => u64::from(asked),
                         Mode::Pipeline => 2,

@@ -18,12 +18,12 @@ use super::inbound::{Connection, ReplyChannel};
 use super::permits::Permit;
 use crate::event::mark::Mark;
 use crate::event::paint;
-use crate::node::answers::ReplyWriter;
-use crate::node::answers::reply::Reply;
 use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{
     CLIENT_WRITE_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL,
 };
+use crate::node::replies::ReplyWriter;
+use crate::node::replies::reply::Reply;
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader};

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 
 use super::permits::Permits;
-use crate::node::answers::reply::Reply;
 use crate::node::faults;
 use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{CLIENT_LINE_BYTES, PAGE_PERMITS};
+use crate::node::replies::reply::Reply;
 use crate::node::shared::Shared;
 use crate::requests::questions;
 use crate::requests::slow_disk::SYNC_PATIENCE;

@@ -7,8 +7,8 @@
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{self, MethodCall, Value};
 use crate::http::{Head, HttpError, Response, Service, caller, server};
-use crate::node::answers::reply::Reply;
 use crate::node::limits::SHORT_CALL_BYTES;
+use crate::node::replies::reply::Reply;
 use crate::text::shorten;
 use crate::types::{MAX_TEXT_BYTES, Role};
 use crate::wire::client::{Answer, Request};

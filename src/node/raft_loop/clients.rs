@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use super::replica::Replica;
 use crate::event::{EntryText, Fact};
-use crate::node::answers::reply::Reply;
-use crate::node::answers::{ReplyWriter, write_all};
 use crate::node::event_log::client_lines::ClientLineLimiter;
 use crate::node::inbox::ReplyTo;
 use crate::node::limits::GROUP_COMMIT_THRESHOLD;
+use crate::node::replies::reply::Reply;
+use crate::node::replies::{ReplyWriter, write_all};
 use crate::requests::local_reads::LocalReads;
 use crate::requests::{Response, questions};
 use crate::store::Applied;
@@ -24,8 +24,8 @@ use crate::wire::client::{Answer, Request};
 pub struct Clients {
     /// The connections with buffered replies.
     unflushed: Vec<Arc<ReplyWriter>>,
-    /// True if the last flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections. With that many clients, the
-    /// loop collects their appends into larger disk writes (`group_commit.rs`).
+    /// True if the last non-empty flush wrote to more than [`GROUP_COMMIT_THRESHOLD`] connections. With that many
+    /// clients, the loop collects their appends into larger disk writes (`group_commit.rs`).
     pub needs_group_commit: bool,
     line_limiter: ClientLineLimiter,
     /// Serves the reads that this node answers from its own state, without contacting the leader.
@@ -73,7 +73,7 @@ impl Clients {
     /// [`Clients::flush_replies`].
     pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
         match to {
-            // This fails only if the connection is closed.
+            // An error only means that the connection's thread has stopped waiting.
             ReplyTo::Thread(sender) => drop(sender.send(reply.into())),
             ReplyTo::Loop(request_number, writer) => {
                 if writer.push(request_number, reply.into()) {
@@ -116,8 +116,8 @@ impl Clients {
         }
     }
 
-    /// Logs all counts of suppressed lines now, with the term and role from before the last step. Call it when the role
-    /// changes. Otherwise a follower's "redirected to node_3" could appear later, with the role LEADER.
+    /// Logs all counts of suppressed lines now, with the term and role from before the last step. Call it when the
+    /// term, the role or the leader changes. Otherwise "redirected to node_3" could appear when it is no longer true.
     pub fn flush_suppressed(&mut self, replica: &Replica) {
         for text in self.line_limiter.flush() {
             replica.report_before_step(Fact::Client { text });

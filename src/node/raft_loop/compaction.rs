@@ -74,7 +74,7 @@ impl Compaction {
         match result {
             SnapshotResult::Made(Ok(snapshot)) => self.publish(snapshot, replica),
             SnapshotResult::Made(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
-            SnapshotResult::Checked(result) => self.on_verified(result, replica).map(|()| None),
+            SnapshotResult::Verified(result) => self.on_verified(result, replica).map(|()| None),
             SnapshotResult::Stored(meta, outcome) => Ok(Some(self.on_chunk_stored(meta, outcome?, replica))),
         }
     }

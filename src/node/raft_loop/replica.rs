@@ -35,7 +35,7 @@ pub struct Replica {
     synced_state: (Term, Role),
     meter: LoadMeter,
     slow_sync: SlowSyncWarning,
-    /// The index in the file `committed`, which keeps the last committed entry across restarts.
+    /// The file `committed`, which survives restarts, is known to cover the log up to this index.
     saved_commit: Index,
     /// True while standard output cannot keep up. Consecutive entries are then printed as one range, in a single line.
     pub uses_ranges: bool,

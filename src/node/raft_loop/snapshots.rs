@@ -41,7 +41,7 @@ pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>
             for job in batch.drain(..) {
                 let result = match job {
                     Job::Write(writer) => SnapshotResult::Made(writer.make()),
-                    Job::Verify(file) => SnapshotResult::Checked(file.verify()),
+                    Job::Verify(file) => SnapshotResult::Verified(file.verify()),
                     Job::Store(chunk) => SnapshotResult::Stored(chunk.meta, chunk_writer.store(&chunk)),
                     Job::Drop(value) => {
                         drop(value);

@@ -7,7 +7,7 @@
 use super::*;
 use crate::effort::{takes_linear_time, work_time};
 use crate::event::mark::Marker;
-use crate::text::symmetry_tests::corrupt;
+use crate::text::round_trip_tests::corrupt;
 use crate::tools::verify::property::Property;
 
 const START: &str = "12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
