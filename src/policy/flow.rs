@@ -51,8 +51,8 @@ pub struct Flow {
     /// The last index and size of each in-flight message with entries, oldest first. Excludes probes.
     inflight: VecDeque<(Index, usize)>,
     inflight_bytes: usize,
-    /// The size limit for one message. Halved when a connection fails with a message in flight, doubled when a message
-    /// is delivered.
+    /// The size limit for one message. Halved when a message may have been lost (the connection failed, or a snapshot
+    /// chunk stalled), doubled when a message is delivered.
     batch_limit: usize,
 }
 

@@ -26,7 +26,7 @@ use crate::types::{Command, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
-/// without a majority, which may stay leader indefinitely because there is no check-quorum.
+/// without a majority. If check-quorum is disabled, such a node may stay leader indefinitely.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The requests waiting for a result from the algorithm. `C` identifies the client, which in a real node is a

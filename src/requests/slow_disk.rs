@@ -47,10 +47,10 @@ impl CurrentSync {
     }
 }
 
-/// Rate-limits the warnings about slow syncs in the log output.
+/// Rate-limits the warnings about slow syncs, which are DISK lines in the log output.
 #[derive(Default)]
 pub struct SlowSyncWarning {
-    /// The duration of the longest slow sync not yet logged.
+    /// The duration to report in the next warning. Syncs that end before `quiet_until` are ignored.
     unreported_duration: Option<Duration>,
     /// Warnings are suppressed until this time.
     quiet_until: Duration,

@@ -129,7 +129,8 @@ impl Trust {
         Standing::Untrusted { complaint: Some(self.untrusted_error(from, reason, log)), refuse }
     }
 
-    /// Forgets that the peer is untrusted or has refused this node. Called when a connection from the peer closes.
+    /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
+    /// closes, and before a new hello from it is checked.
     pub fn on_disconnect(&mut self, peer: NodeId) {
         self.untrusted.remove(&peer);
         self.refused_by.remove(&peer);

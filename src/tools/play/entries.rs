@@ -1,7 +1,7 @@
 //! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
 //! as `see COMMIT "SET 5"` need this mapping.
 //!
-//! The only input is the nodes' log output. A [`Fact`] is the payload of a log line, and a [`Span`] is a range of
+//! The entry ids come from the nodes' log output. A [`Fact`] is the payload of a log line, and a [`Span`] is a range of
 //! entries in it. A line shows only the first and the last entry of a range. The ids in between can be derived from the
 //! terms: all entries of a term come from its leader, and they follow the last entry that the leader had when elected.
 

@@ -12,8 +12,8 @@ pub type Direction = (NodeId, NodeId);
 /// Selects messages in flight: all on these links, or only the one at this 1-based position on its link.
 pub type Messages = (Vec<Direction>, Option<usize>);
 
-/// The nodes of the cluster, represented by their number. Node arguments are validated against it. It is 0 until the
-/// story's `lab` command has created the cluster.
+/// The nodes of the cluster, numbered from 1 up to this size. Node arguments are validated against it. It is 0 until
+/// the story's `lab` command has created the cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Members(pub u64);
 

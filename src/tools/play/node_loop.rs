@@ -156,7 +156,7 @@ impl VirtualCluster {
         self.fire(id, at, timer)
     }
 
-    /// Runs the cluster for `time`, firing all timers and delivering messages instantly.
+    /// Runs the cluster for `duration`, firing all timers and delivering messages instantly.
     pub fn run(&mut self, duration: Duration) -> Result<(), String> {
         let end = self.now + duration;
         self.deliver_all()?;

@@ -84,7 +84,7 @@ impl Changes {
         (Changes { maybe_sent_below, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)
     }
 
-    /// Creates a session for unrelated changes, such as those of different users.
+    /// Creates a queue for unrelated changes that only share a session, such as those of different users.
     #[doc(hidden)]
     pub fn independent() -> Changes {
         Changes { are_independent: true, ..Changes::default() }

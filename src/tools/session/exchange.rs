@@ -24,7 +24,7 @@ pub trait Exchange {
 pub enum Heard<T> {
     /// The reply is complete, with this outcome.
     Done(T),
-    /// More lines follow.
+    /// There is no outcome yet. More reply lines are needed.
     More,
     /// All unanswered requests must be resent on a new connection, for this reason.
     Retry(String),

@@ -71,7 +71,8 @@ pub enum Step<'a, C> {
 pub struct Route<C> {
     /// The nodes that may serve the requests.
     pub whom: Whom,
-    /// If false, the client gives up as soon as it has probed all addresses without finding the node.
+    /// If false, the client gives up once it has probed all addresses without finding the node. After a slow probe it
+    /// may search longer (see `Endpoints::is_search_exhausted`).
     pub retries: bool,
     endpoints: Endpoints<C>,
     link: Option<Link<C>>,

@@ -11,7 +11,7 @@ pub(super) type SharedEvent = Arc<Event>;
 
 str_enum! {
     /// A property that the log output is checked for. The string after each variant is its description in reports, in
-    /// the wording of the lab's assignment.
+    /// the lab's terminology.
     Property:
     /// A node votes for at most one candidate per term, even across restarts (§5.2).
     OneVote "one vote per node and term (§5.2)",

@@ -15,8 +15,8 @@ use crate::types::{DiskId, NodeId};
 pub struct Belongs {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The cluster under which the process is reported. This is normally `cluster`. If no process of `cluster` ever
-    /// connected to a peer, it is the preceding run instead.
+    /// The cluster under which the process is reported. This is normally `cluster`. If all processes of `cluster` have
+    /// marks and none ever connected to a peer, it is the preceding run instead (or the first, if none precedes it).
     pub run: usize,
 }
 

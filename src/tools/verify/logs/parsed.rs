@@ -54,7 +54,7 @@ pub enum Hole {
     Changed { node: NodeId, place: FilePlace },
     /// The beginning of a process's output is missing: its lines have no marks, and the first is not a START line.
     StartsLate { node: NodeId, place: FilePlace },
-    /// A process's last line is truncated because the node was killed. No other line is missing.
+    /// A process's last line is truncated, because the node was killed or is still running. No other line is missing.
     CutOff { node: NodeId, place: FilePlace },
 }
 
