@@ -12,7 +12,7 @@ use crate::types::Role;
 pub const RESET: &str = "\x1b[0m";
 const DIM: &str = "\x1b[2m";
 
-/// Returns true if colours are unwanted, that is, if the environment has `NO_COLOR` or `TERM=dumb`.
+/// Returns true if colours are unwanted, that is, if the environment has a non-empty `NO_COLOR` or `TERM=dumb`.
 pub fn unwanted(env_var: impl Fn(&str) -> Option<String>) -> bool {
     env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
 }

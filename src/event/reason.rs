@@ -9,8 +9,9 @@ use crate::types::{EntryId, NodeId, Term};
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
 /// its text. The texts never quote error messages of the operating system, which differ between machines.
 ///
-/// In the fields, `quiet` is the time since the last message, and `size` is the number of nodes in the cluster. A
-/// *disk* is a node's data directory. Its id is recorded in the replicated log, so that a loss of data is noticed.
+/// In the fields, `quiet` is the time since the last contact with the leader (for a leader, with a majority), and
+/// `size` is the number of nodes in the cluster. A *disk* is a node's data directory. Its id is recorded in the
+/// replicated log, so that a loss of data is noticed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// `no heartbeat for 7.411 s`
@@ -37,7 +38,8 @@ pub enum Reason {
     VotedForItself { node: NodeId },
     /// `its log ends at 3@1, mine at 5@2`. `its` is the candidate's last entry, and `mine` is the voter's.
     ShorterLog { its: EntryId, mine: EntryId },
-    /// `this node's disk is not the one that the log names`. The log records a different disk id for this node.
+    /// `this node's disk is not the one that the log names`. This node's own log records a different disk id for it, or
+    /// its readmission is still pending.
     OtherDisk,
     /// `this node's disk is new, node_2 knows another one`. That peer remembers an earlier disk of this node.
     NewDisk { peer: NodeId },

@@ -22,7 +22,7 @@ pub mod xml_rpc;
 /// The maximum number of open connections, across all listeners. A further connection evicts the longest-idle one. If
 /// none is idle and none closes soon, the client gets a 503.
 pub const MAX_CONNECTIONS: usize = 128;
-/// How long a new connection waits at that limit. The timer restarts whenever another connection is accepted.
+/// How long a new connection waits at that limit. The timer restarts whenever another connection gets a slot.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;

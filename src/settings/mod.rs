@@ -1,4 +1,5 @@
-//! The settings of a node. Each has a flag and an environment variable, and the flag takes precedence.
+//! The settings of a node. Each has a flag and, except for `--stop-with-stdin`, an environment variable. The flag takes
+//! precedence.
 //!
 //! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
 //! to [`Settings`], and set that field in `validate`. Each error is one line that states the flag or variable, the

@@ -71,7 +71,8 @@ impl fmt::Display for EntryId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
     /// An index that was already committed when the session was created. All entries of the session come after it. The
-    /// state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry.
+    /// state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry (see
+    /// store/sessions.rs).
     pub born: Index,
     /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,

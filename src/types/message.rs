@@ -69,7 +69,7 @@ pub enum Kind {
     FromLeader,
     /// A request for a vote or pre-vote. `last` is the candidate's last log entry.
     FromCandidate { last: EntryId },
-    /// A reply to a request.
+    /// A reply to a request, or the keep-alive [`Body::Receiving`].
     Answer,
     /// A notification, which needs no reply.
     Notice,
@@ -87,7 +87,7 @@ pub enum Body {
     /// RequestVote arguments (Figure 2, §5.2).
     ///
     /// - `last`: `lastLogIndex` and `lastLogTerm`.
-    /// - `voter` (extension): the disk id with which the receiver was readmitted, or `None` if it never was. The
+    /// - `voter` (extension): the disk id with which the receiver was readmitted, if the sender knows of one. The
     ///   receiver may not have the readmit entry yet. If this id is its own, it knows that it may vote again.
     RequestVote { last: EntryId, voter: Option<DiskId> },
     /// RequestVote results (Figure 2). `granted` is `voteGranted`.

@@ -10,7 +10,7 @@ pub enum Content<'a> {
     Noop,
     /// The string of a [`Command::Append`].
     Text(&'a str),
-    /// Any other command, as the display text that [`Command::words`] returns.
+    /// Any other command, as [`Command::words`] formats it. A write from the first release keeps its old quoting.
     Words(&'a str),
 }
 

@@ -186,7 +186,7 @@ pub enum ErrorCode {
     SessionForgotten,
     /// The write would exceed the size limit of one list or of the whole store, and had no effect.
     Full,
-    /// `readmit` is not needed: the peers do not refuse that node, or it has not reconnected yet.
+    /// There is nothing to `readmit`: the node is already trusted, has not reconnected yet, or is not a member.
     NotRefused,
     /// The node cannot be readmitted at present.
     CannotReadmit,

@@ -77,7 +77,8 @@ status! {
     /// The nodes that this node does not trust, for example because they have lost their data. Each has a reason: the
     /// name of a [`Distrust`] variant, `missing-entry` (only for this node), or a reason from a newer version.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
-    /// The number of entries written to the log since startup. Several entries may share one sync.
+    /// The number of entries written to the log since startup. All entries from one iteration of the Raft loop are
+    /// written as one batch, with one sync.
     "entries=" entries: u64,
     /// The number of entries written per second, measured over at least the last second.
     "entries-per-second=" entries_per_second: u64,
