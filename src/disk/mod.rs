@@ -42,8 +42,8 @@
 //!
 //! Each truncation and removal is reported to the operator.
 //!
-//! Any other state is corruption: a missing file, an invalid record before the end of the last file, a snapshot with a
-//! wrong checksum, or a base that does not match its snapshot.
+//! Any other state is corruption: a missing file, an invalid record before the last batch of the last file, a snapshot
+//! with a wrong checksum, or a base that does not match its snapshot.
 //!
 //! # Guarantees
 //!

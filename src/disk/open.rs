@@ -36,7 +36,7 @@ pub struct Opened {
     /// The last entry known to be committed before the restart, if one was saved. A [`LogEnd`] is an entry id with the
     /// log's checksum up to that entry. The log may continue after it.
     pub committed: Option<LogEnd>,
-    /// Whether the directory had no WAL, so that a new disk id was generated.
+    /// Whether the directory had no WAL with a complete header, so that a new disk id was generated.
     pub new_disk: bool,
     /// Messages for the operator that describe what was repaired or removed. Empty after a clean shutdown.
     pub notes: Vec<String>,

@@ -29,7 +29,7 @@ use crate::store::Store;
 use crate::types::Record;
 
 /// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
-/// length, which makes it a third faster on ext4. The unused part reads as NULs, which readers ignore.
+/// length, which saves a third of its time on ext4. The unused part reads as NULs, which readers ignore.
 const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.

@@ -1,7 +1,8 @@
 //! A multi-producer, single-consumer queue, bounded by both item count and total weight (memory usage).
 //!
 //! `std::sync::mpsc` bounds only the count, but items here range from a byte to 64 KiB. It also yields one item at a
-//! time, whereas the consumers in this node process all queued items at once.
+//! time, whereas the consumers in this node process all queued items at once. The items that arrive during one disk
+//! sync thus form the raft loop's next batch.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};

@@ -47,7 +47,8 @@ pub fn spawn<T: Send + 'static>(
     result.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
-/// Exits with code 0 when standard input closes, so that the node never outlives its parent process.
+/// Exits with code 0 when standard input closes. If the parent process holds the other end of that pipe, the node thus
+/// exits with it, even if the parent is killed.
 pub fn exit_on_stdin_close() -> Result<(), String> {
     let wait_for_eof = || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());

@@ -1,7 +1,7 @@
 //! The size limits of the store. None depends on time, so all nodes enforce them identically.
 //!
 //! The store maps keys to lists of strings. The list under the key `log` holds the strings of `append` requests, and is
-//! exempt from these limits.
+//! exempt from the limits on lists, keys and memory.
 
 use crate::types::{MAX_TEXT_BYTES, MAX_VALUES};
 

@@ -29,7 +29,7 @@ use crate::types::{ClientId, EntryId, Index, Session};
 /// The deduplication state of one session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionState {
-    /// The sequence number of the last applied request.
+    /// The sequence number of the last request that was applied, or rejected by a size limit.
     pub last_seq: u64,
     /// The cached results: for each recent request, the entry that handled it. Oldest first, and at most
     /// [`SESSION_ANSWERS`].

@@ -21,7 +21,7 @@
 //!   order, sorted within each kind.
 //! - A `disk` line gives the id of the data directory that a node must use. `since` is the entry that replaced the
 //!   node's lost directory with this one, or `0@0`.
-//! - The `string` lines hold the list of `append` requests, each string with the entry that added it.
+//! - The `string` lines hold the list under the key `log`, each string with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.
 //! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
 //!   is the index of the last entry that used the session. The cached results (`answers` in the code) follow, oldest

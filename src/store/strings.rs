@@ -1,7 +1,7 @@
 //! The *lab's log*: the list of the strings that clients have appended. It is append-only and cheap to clone.
 //!
 //! It is part of the state machine, and distinct from the Raft log. A *position* counts strings, while an *index*
-//! counts Raft entries. One entry can add any number of strings.
+//! counts Raft entries. One entry can add no string, one, or several.
 
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ const HELP: &str = "this port serves no web page, only the XML-RPC calls is_lead
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
-    // An error means that the client has disconnected.
+    // Ignore errors: a client whose connection has failed cannot get a response.
     let _ = server::talk(&conn.stream, prefix, &LabClient(conn), slot);
 }
 

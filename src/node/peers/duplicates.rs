@@ -19,8 +19,8 @@ pub struct DuplicatePeers {
 }
 
 impl DuplicatePeers {
-    /// Records that the connection `old`, opened `age` ago, is being replaced. Returns whether `old` and its
-    /// replacement belong to different processes.
+    /// Records that the connection `old`, opened `age` ago, is being replaced. Returns whether the recent replacements
+    /// indicate a second process.
     pub fn detect(&mut self, old: &TcpStream, age: Duration) -> bool {
         // A single process closes its connection before it opens the next, so check whether `old` is still open. Making
         // `old` non-blocking also affects the thread that reads it. That is harmless, because the caller closes `old`
