@@ -19,7 +19,7 @@ x-settings: &settings
   SNAPSHOT_LOG_BYTES: ${SNAPSHOT_LOG_BYTES:-4194304}
   # Let students inject faults with client fault, partition and split-vote.
   FAULTS: ${FAULTS:-on}
-  # The output is not a terminal, but it is read by a person.
+  # Force colours: a person reads the output, although a container's output is not a terminal.
   COLOR: ${COLOR:-always}
   NO_COLOR: ${NO_COLOR:-}
 
@@ -28,7 +28,7 @@ x-client: &client
   entrypoint: ["client"]
   healthcheck: { disable: true }
 
-# `up --wait` treats a service without a health check as failed.
+# The web servers need their own health check, because `up --wait` treats a service without one as failed.
 x-web: &web
   <<: *client
   # Makes `up node_1 node_2 node_3 web` start lab as well.
@@ -85,8 +85,8 @@ services:
   # The target of `docker exec lab client …`. It publishes no ports, so it runs even if the ports of `web` are taken.
   #
   # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
-  # it. This is skipped on Compose 1, which shows that output itself and does not set COMPOSE_PROJECT_NAME.
-  # The container keeps running if `watch` exits.
+  # that output. Compose 1 shows it itself, so the command skips `watch` if COMPOSE_PROJECT_NAME is unset, as it is in
+  # Compose 1. The container keeps running if `watch` exits.
   lab:
     <<: *node
     container_name: lab

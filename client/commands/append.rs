@@ -94,7 +94,7 @@ fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
 pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure> {
     changes.iter().try_for_each(Change::check).map_err(Failure::Usage)?;
     let (sender, receiver) = channel();
-    // `all` is not dropped yet, so sending cannot fail.
+    // `receiver` is not dropped yet, so sending cannot fail.
     changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
     drop(sender);
     write_pipelined(writer, &receiver, ProgressLine::new(false))
@@ -151,8 +151,8 @@ fn write_pipelined(
     Err(report_output_failure(output_error, &details, remainder.is_empty()))
 }
 
-/// The failure of a command that could not print all answers (`why`). Prints `details`, which says what became of the
-/// strings, on standard error. If the reader of the output is gone, the exit code is 0 if `all` strings were appended.
+/// Returns the failure of a command that could not print all replies because of `cause`. Prints `details`, the outcome
+/// of the strings, to standard error. If standard output was closed and `all_appended` is true, the exit code is 0.
 pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
     let (code, cause) = match &cause {
         Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),
@@ -177,7 +177,7 @@ fn fill_window(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) 
     Ok(())
 }
 
-/// Reads `input` in a thread, so that slow input does not delay the output. It leaves out the first `done` lines.
+/// Reads `input` in a thread, so that slow input does not delay the output. Skips the first `skip_count` lines.
 fn read_lines(
     input: impl Read + Send + 'static,
     key: Option<&str>,

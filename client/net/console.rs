@@ -30,7 +30,7 @@ pub enum ConsoleCommand {
     Eof,
 }
 
-/// Reads commands from standard input in a thread. `take` gets each command, and returns false to end the thread.
+/// Reads commands from standard input in a thread, and calls `on_command` for each until it returns false.
 pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
     start_thread("console", move || {
         let mut input: Box<dyn BufRead> = match Terminal::open() {

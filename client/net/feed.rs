@@ -43,9 +43,9 @@ pub enum FeedItem {
     Exited(NodeId, u32),
 }
 
-/// Starts a thread for each node, which sends its lines to `news`. With `past` it begins with the older lines that the
-/// node still has. A thread ends when it sends an item and the receiver is gone. While its node is lost it sends
-/// nothing, so it goes on.
+/// Starts one thread per node, which sends the node's log lines to `sender`. With `past`, it starts with the older
+/// lines that the node has buffered. A thread exits when it sends an item after the receiver was dropped. It sends
+/// nothing while its node is unreachable, so it keeps running in that case.
 pub fn watch<'a>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
     past: bool,

@@ -89,8 +89,8 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
     }
 }
 
-/// Asks all nodes at the same time, until `found` is true for one. It gets the node's number in the user's list, and
-/// its status.
+/// Polls all nodes in parallel until `is_wanted` returns true for one. Its arguments are the node's number in the
+/// user's list and the node's status.
 fn poll_until(cluster: &Cluster, limit: Duration, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let start = Instant::now();

@@ -168,7 +168,7 @@ pub fn is_python(file: &Path) -> bool {
     name.ends_with(".py") || name.ends_with(".py.txt")
 }
 
-/// `given` as a whole number from `low` to `high`; `name` is its name in the error.
+/// Parses `text` as an integer from `low` to `high`. `name` identifies the value in the error message.
 pub fn parse_integer(name: &str, text: &str, low: u64, high: u64) -> Result<u64, Failure> {
     settings::whole_number(text, low..=high, "a number").map_err(|why| Failure::Usage(format!("{name}: {why}")))
 }

@@ -1,5 +1,5 @@
 //! Writes the output of `client cluster`. A pipe or file receives the full log lines. A terminal shows the short rows
-//! of `client watch`, and the full lines are saved to a temporary file.
+//! of `client watch`, and the full lines are saved to a log file that outlives the program.
 
 use std::env;
 use std::fs::File;

@@ -43,7 +43,7 @@ const BUFFERED_OUTPUT_HINT: &str = ". In a container its output is buffered: use
 const RULE_NO_SOLE_LEADER: &str = "One of three is not a majority.
   Does a candidate compare its votes with all three nodes, or only with those that answer?";
 
-/// Waits until exactly one node leads. `when` describes the situation for the FAIL.
+/// Waits until there is exactly one leader. `situation` is the context for the failure message.
 fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Result<NodeId, CheckError> {
     if let Some(leader) = trial.wait_for_leader()? {
         return Ok(leader);
@@ -94,8 +94,8 @@ pub fn start_with_leader<'a>(world: &'a mut World, lines: &[&str]) -> Result<(Tr
     Ok((trial, leader))
 }
 
-/// Appends a string. The leader must say True, and each other running node must get the string. `when` describes the
-/// situation for the FAIL, and `rule` is broken if a node does not get the string.
+/// Appends a string. The leader must return True, and every other running node must receive the string, or else `rule`
+/// is violated. `situation` is the context for the failure message.
 fn expect_append(
     trial: &mut Trial,
     leader: NodeId,

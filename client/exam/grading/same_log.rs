@@ -73,7 +73,7 @@ fn holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     Ok(found)
 }
 
-/// The FAIL: one node has the string of the call `lost`, and the other one lacks it.
+/// Builds the failure for a string, sent in `lost_call`, that one node has and another lacks.
 fn fail_logs_differ(
     trial: &mut Trial,
     client_calls: &[Exchange],

@@ -1,7 +1,7 @@
 //! Relays and records the calls between nodes that run in real time.
 //!
-//! Before a node opens a connection, its `lab_network.py` looks up the destination in the *directory*, a small name
-//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
+//! Before a node opens a connection, its `lab_network.py` tells the *directory*, a small name service, which node it is
+//! calling. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

@@ -103,7 +103,7 @@ impl Harness {
         self.received.len()
     }
 
-    /// Takes all lines that have arrived, and waits at most `limit` for the first.
+    /// Receives all pending lines, waiting at most `timeout` for the first.
     fn receive(&mut self, timeout: Duration) -> PlayResult {
         let mut timeout = timeout;
         while let Some(received) = self.cluster_nodes.receive(timeout) {
@@ -153,7 +153,7 @@ impl Harness {
         self.received[at].1.text()
     }
 
-    /// The first event of this node for which `is` is true, from this index on.
+    /// Returns the index of this node's first event that matches `predicate`, starting at `since`.
     pub fn find(&self, node: NodeId, since: LineIndex, predicate: impl Fn(&Event) -> bool) -> Option<LineIndex> {
         let mut events = self.lines_since(since).filter_map(|(at, event, _)| Some((at, event?)));
         events.find(|(_, event)| event.node == node && predicate(event)).map(|(at, _)| at)
@@ -166,7 +166,7 @@ impl Harness {
 
     // ---- ask -----------------------------------------------------------------------------------
 
-    /// Waits until `attempt` has a result. `what` names the condition in the error after the time-out.
+    /// Waits until `poll` returns a value. `what` describes the condition in the timeout error.
     pub fn wait_for<T>(&mut self, what: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
@@ -232,7 +232,7 @@ impl Harness {
             }
             self.dead.insert(*node, died_at);
         }
-        // `cast.has` is true until the last line of the process has come.
+        // `has_process` is true until the last line of the process has been received.
         let has_exited = |harness: &Harness, node: &NodeId| {
             !harness.cluster_nodes.has_process(*node) && harness.status(*node).is_none()
         };

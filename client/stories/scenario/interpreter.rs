@@ -237,7 +237,7 @@ impl Interpreter<'_> {
         self.kill_pending()
     }
 
-    /// Sends the fault `what` for the messages that wait on these links.
+    /// Sends the fault `action` for the messages that are held on these links.
     fn send_held_fault(&self, action: Held, links: &[Direction]) -> PlayResult {
         self.send_faults(&[&self.harness.running()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();

@@ -37,8 +37,8 @@ pub struct ScenarioNodes {
 /// The processes of this scenario.
 struct TemporaryCluster {
     settings: Vec<String>,
-    /// This field must stand before `data`: Rust drops fields in their order, and the processes must end before their
-    /// data is deleted.
+    /// Must be declared before `data_dir`: fields are dropped in declaration order, and the processes must exit before
+    /// their data is deleted.
     processes: BTreeMap<NodeId, Process>,
     data_dir: TempDir,
     /// Reserves the ports.

@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// Records the beginning of a call. `own`: the node that makes the call or gets it, and this node's own time.
+    /// Records the start of a call. `local_time` is the calling or receiving node, and the time on its clock.
     pub fn record_call(
         &mut self,
         from: Caller,
