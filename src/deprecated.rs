@@ -4,11 +4,12 @@ use std::io::Read;
 use std::time::Duration;
 
 use crate::disk::{DiskError, LogEnd, Sealed, SnapshotFile, Wal};
-use crate::event::repeats::Complaints;
+use crate::event::{StartSettings, mark::Life, mark::Mark, repeats::Complaints};
 use crate::http::{Head, HttpError};
 use crate::policy::{Flow, LogFiles, Window};
-use crate::raft::{Raft, log::Log};
+use crate::raft::{Raft, log::Log, ready::Effect, ready::Ready, ready::Unsynced};
 use crate::requests::{Asked, Requests};
+use crate::settings::{Settings, cluster::Cluster};
 use crate::store::Store;
 #[cfg(feature = "client")]
 use crate::tools::{play::Direction, play::Entries, play::Line, play::Members, session::changes::Changes};
@@ -31,22 +32,30 @@ macro_rules! renamed {
 }
 
 renamed! {
+    Cluster::no_member => not_a_member_error(&Self, node: NodeId) -> String;
     Complaints::say => report(&mut Self, now: Duration, key: &str, text: &str) -> Option<String>;
     Flow::broke => shrink_batch_limit(&mut Self);
     Flow::carried => grow_batch_limit(&mut Self);
+    Flow::forget => clear_in_flight(&mut Self) -> bool;
     Flow::portion => next_batch<'a>(&Self, entries: impl Iterator<Item = &'a Entry>, is_probe: bool, window: Window)
         -> (Vec<Entry>, usize);
     Head::all => header_values<'a>(&'a Self, name: &'a str) -> impl Iterator<Item = &'a str>;
     Head::one => single_header<'a>(&'a Self, name: &'a str) -> Result<Option<&'a str>, HttpError>;
     LineReader<R: Read>::begun => buffered(&Self) -> &[u8];
-    Log::about_disks => disk_entries(&Self) -> &DiskEntries;
+    Log::about_disks => registrations(&Self) -> &DiskEntries;
     Log::is_vital_under_way => has_unsynced_metadata(&Self) -> bool;
+    Log::persisted => mark_persisted(&mut Self, batch: u64);
+    Log::sum => checksum(&Self, index: Index) -> u32;
     Log::writing => start_batch(&mut Self, records: &[Record]) -> u64;
     LogFiles::are_long => is_snapshot_due(&Self, bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool;
+    Mark::life => run_id(Self, line: &str) -> Life;
     Raft::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Raft::heard => time_since_contact(&Self) -> Option<Duration>;
+    Raft::opening => opening_records(&Self, index: Index) -> Vec<Record>;
     Raft::seal_due => snapshot_due(&Self, files: &LogFiles) -> Option<Index>;
+    Ready::begin => split_at_sync(Self) -> (Vec<(NodeId, Message)>, Unsynced);
     Requests<C>::take => submit(&mut Self, request: Request, client: C, now: Duration) -> Asked<C>;
+    Settings::shown => summary(&Self) -> StartSettings;
     Slot::busy => mark_busy(&Self) -> bool;
     Slot::idle => mark_idle(&Self);
     SnapshotFile::prove => verify(&Self) -> Result<(), String>;
@@ -54,11 +63,12 @@ renamed! {
     Trust::adopt => update_identity(&mut Self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>>;
     Trust::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::committed => identity_after_commit(&Self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity>;
-    Trust::forget => on_disconnect(&mut Self, peer: NodeId);
+    Trust::forget => forget_distrust(&mut Self, peer: NodeId);
     Trust::hear => check_sender(&mut Self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing;
     Trust::met => trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::names => disks_to_register(&Self, log: &DiskEntries) -> Option<Command>;
     Trust::refused => on_refusal(&mut Self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)>;
+    Unsynced::synced => after_sync(Self) -> impl Iterator<Item = Effect>;
     Wal::note_committed => save_commit(&mut Self, end: LogEnd);
     Wal::seal => rotate(&mut Self, opening: &[Record], store: Store) -> Result<Sealed, DiskError>;
 }

@@ -57,7 +57,7 @@ impl History {
         checksum_up_to(&self.0, None, self.0.entry(index).unwrap().id)
     }
 
-    /// Builds the first records of a new log file, like [`Raft::opening`](crate::raft::Raft::opening): the base at
+    /// Builds the first records of a new log file, like [`crate::raft::Raft::opening_records`]: the base at
     /// `index`, and all state after it.
     pub(super) fn opening(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;

@@ -21,7 +21,7 @@
 //! line is always detected, and a truncation is recovered together with the entries that replace the truncated ones.
 //!
 //! Batch numbers restart at 1 in every file. In each file after the first, the header is followed by the *opening
-//! batch* ([`Raft::opening`](crate::raft::Raft::opening)). Its first record is the *base*: the last entry that the
+//! batch* ([`crate::raft::Raft::opening_records`]). Its first record is the *base*: the last entry that the
 //! file's snapshot covers. The other records repeat all state after the base. The header and the opening batch share
 //! one write and one sync.
 //!

@@ -55,9 +55,9 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     if files.wals.is_empty() && unnumbered_wal.exists() {
         return Err(DiskError::new(&unnumbered_wal, "no released version uses this file name", "rename it to wal.1"));
     }
-    let has_version_file = format::has_current_version_file(dir)?;
+    let is_current_version = format::has_current_version_file(dir)?;
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
-    let mut was_upgraded = !has_version_file && upgrade()?;
+    let mut was_upgraded = !is_current_version && upgrade()?;
     let contents = Contents::read(dir, &files).or_else(|error| {
         // The read may have failed because some files have format 1, even if the version file says otherwise. Old
         // releases ignore that file, and one may have used the directory since. Try an upgrade, and read again if it
@@ -72,7 +72,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
 
     // The directory is valid and belongs to this node, so it may now be modified.
     let mut notes = Vec::new();
-    if !has_version_file {
+    if !is_current_version {
         format::write_version(dir)?;
     }
     if was_upgraded {

@@ -187,7 +187,7 @@ impl Wal {
     }
 
     /// Seals the active file, and starts a new one with the records in `opening` (see
-    /// [`Raft::opening`](crate::raft::Raft::opening)). The new file is durable when this returns.
+    /// [`crate::raft::Raft::opening_records`]). The new file is durable when this returns.
     ///
     /// `store` is the state machine as of the base of `opening`. Returns a job that writes it as a snapshot, and can
     /// run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].

@@ -90,7 +90,7 @@ impl Mark {
     }
 
     /// Returns the id of the run that printed the line. The result is meaningful only if the line is intact.
-    pub fn life(self, line: &str) -> Life {
+    pub fn run_id(self, line: &str) -> Life {
         let line_checksum = checksum(self.number, line);
         match (self.letters + MODULUS - line_checksum) % MODULUS {
             0 if self.number == 1 => Life(line_checksum),
@@ -171,7 +171,7 @@ mod tests {
     fn marks_identify_their_run() {
         let (first, second) =
             (with_marks(&[START, COMMIT, COMMIT]), with_marks(&[&START.replace("848", "849"), COMMIT, COMMIT]));
-        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| (mark.number, mark.life(text))).unwrap();
+        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| (mark.number, mark.run_id(text))).unwrap();
         let run_ids: Vec<_> = first.iter().chain(&second).map(|line| run_id(line)).collect();
         assert_eq!(run_ids.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 1, 2, 3]);
         let id = |at: usize| run_ids[at].1;
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn whitespace_matters_only_in_strings() {
         let line = &with_marks(&[START, COMMIT])[1];
-        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| mark.life(text));
+        let run_id = |line: &str| Mark::split(line).map(|(text, mark)| mark.run_id(text));
         assert_eq!(run_id(&line.replace("  FOLLOWER  ", "\u{a0}FOLLOWER ")), run_id(line));
         for changed in [line.replace("SET  5", "SET 5"), line.replace("2@1", "2@2"), line.replace("#2", "#3")] {
             assert_ne!(run_id(&changed), run_id(line), "{changed}");

@@ -360,7 +360,7 @@ impl ByteSource for &TcpStream {
 /// The reason why no request could be read.
 enum ReadError {
     /// The client disconnected or was idle for too long, so no response is sent.
-    Disconnected,
+    Closed,
     /// The request is invalid or timed out, and gets an error response.
     Rejected(HttpError),
 }
@@ -389,7 +389,7 @@ impl<S: ByteSource> RequestReader<S> {
     fn fill(&mut self, deadline: Instant, timeout_message: &str) -> Result<(), ReadError> {
         let mut buffer = [0; 8 * 1024];
         match self.source.read_with_deadline(&mut buffer, deadline) {
-            Ok(0) => Err(ReadError::Disconnected),
+            Ok(0) => Err(ReadError::Closed),
             // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a
             // client could keep a request open by sending one byte at a time.
             Ok(count) if Instant::now() < deadline + Duration::from_millis(100) => {
@@ -397,7 +397,7 @@ impl<S: ByteSource> RequestReader<S> {
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
-            Err(error) if !TIMEOUT_KINDS.contains(&error.kind()) => Err(ReadError::Disconnected),
+            Err(error) if !TIMEOUT_KINDS.contains(&error.kind()) => Err(ReadError::Closed),
             _ => reject(408, timeout_message),
         }
     }
@@ -410,7 +410,7 @@ impl<S: ByteSource> RequestReader<S> {
             if self.bytes.starts_with(b"\r\n") {
                 self.bytes.drain(..2);
             } else {
-                self.fill(deadline, "").map_err(|_| ReadError::Disconnected)?;
+                self.fill(deadline, "").map_err(|_| ReadError::Closed)?;
             }
         }
         Ok(())

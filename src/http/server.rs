@@ -59,7 +59,7 @@ pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot:
         match serve_next(&mut input, service, slot) {
             Ok(true) => {}
             Ok(false) => break,
-            Err(ReadError::Disconnected) => return Ok(()),
+            Err(ReadError::Closed) => return Ok(()),
             Err(ReadError::Rejected(error)) => {
                 write_with_timeout(stream, &service.refuse(&error).encode(false, true), RESPONSE_TIMEOUT)?;
                 break;
@@ -77,10 +77,10 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
     }
     input.wait_for_request()?;
     if !slot.mark_busy() {
-        return Err(ReadError::Disconnected);
+        return Err(ReadError::Closed);
     }
     let head = input.read_head()?;
-    let disconnected = |_| ReadError::Disconnected;
+    let disconnected = |_| ReadError::Closed;
     let (admission, has_body) = (service.admit(&head), head.longest_body() > 0);
     // The body of a rejected request stays unread, so the connection cannot be used for another request.
     let mut close = head.wants_close() || (admission.is_err() && has_body);

@@ -33,7 +33,7 @@ fn read_all(bytes: &[u8], chunk_len: usize) -> (Vec<(Head, Vec<u8>)>, Option<Htt
         let request = input.read_head().and_then(|head| Ok((input.read_body(head.framing)?, head)));
         match request {
             Ok((body, head)) => requests.push((head, body)),
-            Err(ReadError::Disconnected) => return (requests, None),
+            Err(ReadError::Closed) => return (requests, None),
             Err(ReadError::Rejected(error)) => return (requests, Some(error)),
         }
     }

@@ -77,7 +77,7 @@ impl Flow {
     }
 
     /// Clears the in-flight messages. Returns whether there were any.
-    pub fn forget(&mut self) -> bool {
+    pub fn clear_in_flight(&mut self) -> bool {
         self.inflight.clear();
         std::mem::take(&mut self.inflight_bytes) > 0
     }

@@ -35,8 +35,8 @@ mod tests {
         let (mut inputs, mut message_count) = (vec![(0, input)], 0);
         while !inputs.is_empty() {
             let (node, input) = inputs.remove(0);
-            let (mut outbox, unsynced) = nodes[node].step(now, vec![input]).begin();
-            for effect in unsynced.synced() {
+            let (mut outbox, unsynced) = nodes[node].step(now, vec![input]).split_at_sync();
+            for effect in unsynced.after_sync() {
                 match effect {
                     Effect::Send(to, message) => outbox.push((to, message)),
                     Effect::Step(input) => inputs.push((node, input)),

@@ -12,11 +12,11 @@ impl Raft {
     /// Returns the records that a new write-ahead log file starts with: the base at `index`, the term and vote, the
     /// cluster id and the nodes' disk ids, and the entries after `index`. A snapshot covers the log up to `index`, or
     /// soon will. `index` must be between the log's base and the commit index.
-    pub fn opening(&self, index: Index) -> Vec<Record> {
+    pub fn opening_records(&self, index: Index) -> Vec<Record> {
         let id = self.log.id(index).filter(|_| index <= self.commit_index());
         let id = id.unwrap_or_else(|| panic!("a snapshot through {index}, committed is {}", self.commit_index()));
         let vote = Record::Vote { term: self.current_term(), voted_for: self.voted_for() };
-        let mut records = vec![Record::Base { id, sum: self.log.sum(index) }, vote];
+        let mut records = vec![Record::Base { id, sum: self.log.checksum(index) }, vote];
         if *self.identity() != Identity::default() {
             records.push(Record::Identity(self.identity().clone()));
         }

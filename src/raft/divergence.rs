@@ -91,7 +91,7 @@ impl Raft {
     fn find_divergence(&self, request: &AppendEntries) -> Option<EntryId> {
         let prev = request.prev;
         if self.log.id(prev.index) == Some(prev)
-            && request.checksum.is_some_and(|checksum| checksum != self.log.sum(prev.index))
+            && request.checksum.is_some_and(|checksum| checksum != self.log.checksum(prev.index))
         {
             return Some(prev);
         }

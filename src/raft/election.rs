@@ -92,7 +92,7 @@ impl Raft {
         self.report_committed(self.commit_index());
         // Extension (`trust.rs`): a node that has lost its disk or a committed entry must not become a candidate.
         if self.has_lost_data() {
-            return self.wait_for_recovery();
+            return self.on_timeout_after_data_loss();
         }
         let why = self.timeout_reason();
         // Extension (`pre_vote.rs`): asks the peers first, and calls `start_election` if a majority agrees.

@@ -20,7 +20,7 @@ pub struct Log {
     checksums: VecDeque<u32>,
     /// A copy of the few entries that tell which data directory ("disk") each node has. They let the cluster detect a
     /// node that has lost its data ([`crate::trust`]).
-    disk_entries: DiskEntries,
+    registrations: DiskEntries,
     /// The entries up to this index were loaded at startup, and have not been replaced since.
     recovered_index: Index,
     /// The entries up to this index are synced to disk.
@@ -46,9 +46,9 @@ impl Log {
     }
 
     fn push(&mut self, entry: Entry) {
-        self.checksums.push_back(chain_entry(self.sum(self.last().index), &entry));
+        self.checksums.push_back(chain_entry(self.checksum(self.last().index), &entry));
         if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
-            self.disk_entries.insert(entry.id.index, entry.clone());
+            self.registrations.insert(entry.id.index, entry.clone());
         }
         self.entries.push_back(entry);
     }
@@ -59,8 +59,8 @@ impl Log {
     }
 
     /// Returns the entries after the base that register a node's data directory, or replace one that was lost.
-    pub fn disk_entries(&self) -> &DiskEntries {
-        &self.disk_entries
+    pub fn registrations(&self) -> &DiskEntries {
+        &self.registrations
     }
 
     /// Returns the id of the last entry, or the base if there is none.
@@ -87,13 +87,13 @@ impl Log {
     }
 
     /// Returns the running checksum up to `index`, which must be between the base and the end.
-    pub fn sum(&self, index: Index) -> u32 {
+    pub fn checksum(&self, index: Index) -> u32 {
         self.position(index).map_or(self.base_checksum, |position| self.checksums[position])
     }
 
     /// Returns true if `id` is in the log or is its base, and has this running checksum.
     pub(super) fn contains(&self, id: EntryId, checksum: u32) -> bool {
-        self.id(id.index) == Some(id) && self.sum(id.index) == checksum
+        self.id(id.index) == Some(id) && self.checksum(id.index) == checksum
     }
 
     /// Returns the entries from `first` to `last` inclusive, or none if `first > last`. They must not be compacted.
@@ -122,13 +122,13 @@ impl Log {
     #[must_use]
     pub fn compact(&mut self, last: EntryId) -> VecDeque<Entry> {
         assert_eq!(self.id(last.index), Some(last), "a snapshot of another log");
-        self.base_checksum = self.sum(last.index);
+        self.base_checksum = self.checksum(last.index);
         let count = (last.index - self.base.index) as usize;
         // The remaining entries move to a new allocation, so that the memory of a burst is released.
         let remaining_entries = self.entries.split_off(count);
         self.checksums = self.checksums.split_off(count);
         self.base = last;
-        self.disk_entries.retain(|index, _| *index > last.index);
+        self.registrations.retain(|index, _| *index > last.index);
         std::mem::replace(&mut self.entries, remaining_entries)
     }
 
@@ -141,7 +141,7 @@ impl Log {
             self.compact(last)
         } else {
             self.checksums = VecDeque::new();
-            self.disk_entries.clear();
+            self.registrations.clear();
             self.base = last;
             self.recovered_index = self.recovered_index.min(last.index);
             std::mem::take(&mut self.entries)
@@ -165,7 +165,7 @@ impl Log {
         let position = position.unwrap_or_else(|| panic!("cut from {from} of {}..{}", self.base, self.last()));
         self.entries.truncate(position);
         self.checksums.truncate(position);
-        self.disk_entries.retain(|index, _| *index < from);
+        self.registrations.retain(|index, _| *index < from);
         self.recovered_index = self.recovered_index.min(from - 1);
         self.durable_index = self.durable_index.min(from - 1);
         self.pending_batches.iter_mut().for_each(|(_, durable)| *durable = (*durable).min(from - 1));
@@ -184,7 +184,7 @@ impl Log {
     }
 
     /// Marks all batches up to this one as synced.
-    pub fn persisted(&mut self, batch: u64) {
+    pub fn mark_persisted(&mut self, batch: u64) {
         assert!(batch <= self.last_batch_number, "batch {batch} of {}", self.last_batch_number);
         while let Some((_, last)) = self.pending_batches.pop_front_if(|(number, _)| *number <= batch) {
             self.durable_index = self.durable_index.max(last);
@@ -238,7 +238,7 @@ mod tests {
             log.start_batch(&[]);
         }
         let durable = [1, 2, 3].map(|batch| {
-            log.persisted(batch);
+            log.mark_persisted(batch);
             log.durable()
         });
         assert_eq!(durable, [1, 1, 2]);
@@ -266,9 +266,9 @@ mod tests {
             log.start_batch(&[]);
             assert_eq!(log.install(last, 77, kept_count > 0).len(), 3 - kept_count);
             log.start_batch(&[]);
-            log.persisted(1);
+            log.mark_persisted(1);
             assert_eq!(log.durable(), last.index);
-            log.persisted(2);
+            log.mark_persisted(2);
             assert_eq!(log.durable(), log.last().index);
         }
     }

@@ -38,7 +38,7 @@ impl Raft {
     }
 
     /// Applies the election restriction (§5.4.1) to the missing entry. `last` is the candidate's last entry.
-    pub(super) fn check_against_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
+    pub(super) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
         match self.missing_entry() {
             Some(missing) if !self.config.rules.up_to_date(last, missing) => {
                 Err(Reason::Other(format!("its log ends at {last}, but {missing} is committed")))

@@ -113,7 +113,7 @@ impl Progress {
         self.next_index = next_index;
         self.mode = Mode::Probe { in_flight: false };
         self.commit_sent = 0;
-        self.flow.forget();
+        self.flow.clear_in_flight();
     }
 
     /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index`. Switches
@@ -133,7 +133,7 @@ impl Progress {
     /// Starts probing again, because the messages in flight on the old connection are lost.
     pub fn on_reconnect(&mut self, log: &Log) {
         // A message in flight may have been too large for the connection, so send smaller ones.
-        if self.flow.forget() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
+        if self.flow.clear_in_flight() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
             self.flow.shrink_batch_limit();
         }
         let last = if self.acknowledged_index == 0 { log.last().index } else { self.acknowledged_index };
@@ -158,7 +158,7 @@ impl Progress {
 
     /// Updates the mode and the flow control after the follower has acknowledged `index`. Call it after updating
     /// `match_index`. `round` is the leader's current round.
-    pub fn update_flow(&mut self, old_match_index: Index, index: Index, round: u64) {
+    pub fn on_append_ack(&mut self, old_match_index: Index, index: Index, round: u64) {
         if index > self.acknowledged_index {
             (self.acknowledged_index, self.acknowledged_round) = (index, round);
         }
@@ -215,13 +215,14 @@ impl Progress {
         if (transfer.meta.last, transfer.meta.crc) != (last, crc) || stored_bytes >= transfer.meta.bytes {
             return false;
         }
-        let was_fully_sent = stored_bytes == 0 && *in_flight && transfer.offset + chunk_bytes >= transfer.meta.bytes;
+        let is_retry_from_start =
+            stored_bytes == 0 && *in_flight && transfer.offset + chunk_bytes >= transfer.meta.bytes;
         let old_offset = std::mem::replace(&mut transfer.offset, stored_bytes);
         if stored_bytes > old_offset {
             (*in_flight, transfer.stalled_heartbeats) = (false, 0);
             self.flow.grow_batch_limit();
         }
-        was_fully_sent
+        is_retry_from_start
     }
 
     /// Returns true if a rejection of `prev` answers a request that is still in flight.
@@ -295,7 +296,7 @@ impl Progress {
             _ => {}
         }
         self.commit_sent = self.commit_sent.max(commit.min(last));
-        Some(message(prev, commit, entries, log.sum(prev.index)))
+        Some(message(prev, commit, entries, log.checksum(prev.index)))
     }
 }
 
@@ -332,7 +333,7 @@ mod tests {
                     let index = prev.index + entries.len() as Index;
                     let old_match_index = std::mem::replace(&mut progress.match_index, index);
                     progress.next_index = progress.next_index.max(index + 1);
-                    progress.update_flow(old_match_index, index, 0);
+                    progress.on_append_ack(old_match_index, index, 0);
                 }
             }
             if progress.match_index == 0 && progress.next_index > 1 {

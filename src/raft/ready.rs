@@ -170,19 +170,19 @@ pub enum Effect {
 
 /// The output of a step. The caller must process it in this order:
 ///
-/// 1. Send the messages from [`Ready::begin`]. These are a leader's AppendEntries, which need not wait for its own disk
+/// 1. Send the messages from [`Ready::split_at_sync`]. These are a leader's AppendEntries, which need not wait for its own disk
 ///    (thesis §10.2.1).
 /// 2. Write and sync [`Unsynced::batch`]. If that fails, the node must exit.
-/// 3. Execute the effects from [`Unsynced::synced`] in order. A crash between any two is harmless.
+/// 3. Execute the effects from [`Unsynced::after_sync`] in order. A crash between any two is harmless.
 ///
-/// The types enforce this order: a message such as a vote is inaccessible until `synced` is called, so the code below
-/// does not compile. The types cannot prove that the caller has really synced. A real node calls `synced` only in
+/// The types enforce this order: a message such as a vote is inaccessible until `after_sync` is called, so the code below
+/// does not compile. The types cannot prove that the caller has really synced. A real node calls `after_sync` only in
 /// `node/raft_loop/mod.rs`.
 ///
 /// ```compile_fail,E0616
 /// # use raft_lab::raft::ready::Ready;
 /// fn too_early(ready: Ready) {
-///     let (_early, unsynced) = ready.begin();
+///     let (_early, unsynced) = ready.split_at_sync();
 ///     for (to, reply) in unsynced.output.messages {}
 /// }
 /// ```
@@ -203,7 +203,7 @@ pub struct Unsynced {
 
 impl Ready {
     /// Splits the output into the messages that may be sent before the sync, and the rest.
-    pub fn begin(self) -> (Vec<(NodeId, Message)>, Unsynced) {
+    pub fn split_at_sync(self) -> (Vec<(NodeId, Message)>, Unsynced) {
         (self.early_messages, self.unsynced)
     }
 
@@ -220,7 +220,7 @@ impl Unsynced {
     }
 
     /// Returns the remaining effects, in order. Call it only after the batch, if any, is synced.
-    pub fn synced(self) -> impl Iterator<Item = Effect> {
+    pub fn after_sync(self) -> impl Iterator<Item = Effect> {
         let Unsynced { batch, output } = self;
         let snapshot = batch.as_ref().and_then(|batch| batch.installs);
         let persisted = batch.map(|batch| Input::Persisted { batch: batch.number });

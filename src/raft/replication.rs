@@ -96,7 +96,7 @@ impl Raft {
         self.last_applied = last;
         self.ready.has_more_to_apply = last < self.commit_index();
         // Extension (`trust.rs`): some entries record the nodes' disk ids.
-        self.apply_disk_entries(first, last);
+        self.apply_registrations(first, last);
     }
 }
 
@@ -176,7 +176,7 @@ impl Raft {
         progress.match_index = progress.match_index.max(index);
         progress.next_index = progress.next_index.max(progress.match_index + 1);
         progress.record_reply(self.now, round);
-        progress.update_flow(old_match_index, index, leader.round);
+        progress.on_append_ack(old_match_index, index, leader.round);
         self.report_replicated(follower, old_match_index, index);
     }
 

@@ -140,7 +140,8 @@ impl Raft {
                 is_same_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
             if can_merge {
                 // `closing` is the text of the span's last entry.
-                (range.last, range.closing, range.sum) = (last, next.closing.clone(), Some(self.log.sum(last.index)));
+                (range.last, range.closing, range.sum) =
+                    (last, next.closing.clone(), Some(self.log.checksum(last.index)));
             }
             can_merge
         });
@@ -150,6 +151,6 @@ impl Raft {
     pub(super) fn span(&self, first: Index, last: Index) -> Span {
         let mut entries = self.log.range(first, last);
         let Some(first) = entries.next() else { panic!("a span of no entries") };
-        Span::of(first, entries.next_back().unwrap_or(first), self.log.sum(last))
+        Span::of(first, entries.next_back().unwrap_or(first), self.log.checksum(last))
     }
 }

@@ -39,7 +39,7 @@ impl Raft {
     pub(crate) fn local_read_error(&self) -> Option<String> {
         match &self.saved_commit {
             // The cluster believes that this node has lost its data directory (`trust.rs`).
-            _ if self.trust.is_rejected(self.leader(), self.log.disk_entries()) => {
+            _ if self.trust.is_rejected(self.leader(), self.log.registrations()) => {
                 Some("the cluster does not trust its disk".into())
             }
             // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.

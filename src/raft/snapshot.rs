@@ -155,7 +155,7 @@ impl Raft {
             return self.refuse_leader_log(from, meta.last, &description);
         }
         let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
-        let local_entry = self.log.id(last.index).filter(|_| self.log.sum(last.index) == checksum);
+        let local_entry = self.log.id(last.index).filter(|_| self.log.checksum(last.index) == checksum);
         let keeps_tail = self.config.rules.keeps_tail(last, local_entry);
         self.ready.compacted = self.log.install(last, checksum, keeps_tail);
         self.set_commit_index(last.index);

@@ -245,7 +245,7 @@ impl Raft {
             config,
         };
         let last = raft.log.last();
-        let checksum = raft.log.sum(last.index);
+        let checksum = raft.log.checksum(last.index);
         let Config { size, new_disk, disk, .. } = raft.config;
         let settings = raft.config.settings.clone();
         raft.report(Fact::Start { size, settings, new_disk, snapshot: base, last, sum: checksum, disk: Some(disk) });

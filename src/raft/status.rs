@@ -26,7 +26,7 @@ impl Raft {
     /// Returns the nodes whose data this node does not trust, with the reason. An example is a node that has lost its
     /// data directory. The list includes this node itself if its log has diverged from the leader's.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
-        let mut nodes = self.trust.untrusted(self.log.disk_entries());
+        let mut nodes = self.trust.untrusted(self.log.registrations());
         if self.diverged_at.is_some() {
             nodes.retain(|(node, _)| *node != self.config.id);
             nodes.push((self.config.id, Distrust::OtherCluster));

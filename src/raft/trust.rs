@@ -38,7 +38,7 @@ impl Raft {
     /// ignored.
     pub(super) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let node = from.node;
-        match self.trust.check_sender(from, message, self.log.disk_entries()) {
+        match self.trust.check_sender(from, message, self.log.registrations()) {
             Standing::Trusted => true,
             Standing::Replaced => {
                 // The peer has returned with another disk. Drop the queued replies to it, because a vote for the old
@@ -54,9 +54,9 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's hello, from a new outbound connection or resent after a change.
+    /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
-        self.trust.on_disconnect(hello.node);
+        self.trust.forget_distrust(hello.node);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
@@ -64,7 +64,7 @@ impl Raft {
 
     /// Handles a peer's notice that it does not trust this node's disk.
     pub(super) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
-        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.disk_entries()) else { return };
+        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else { return };
         self.report_repeated_error(&error);
         if must_step_down {
             self.step_down_if_ineligible();
@@ -83,7 +83,7 @@ impl Raft {
     /// Checks that this node may vote in `term`, for itself or for another node. It may not if its disk is untrusted,
     /// or was readmitted in that term or a later one: it may already have voted with the lost disk.
     fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
-        self.trust.may_vote_in(term, self.log.disk_entries())
+        self.trust.may_vote_in(term, self.log.registrations())
     }
 
     /// Denies a vote that is unsafe because this node has lost its disk, or has lost a committed entry
@@ -100,7 +100,7 @@ impl Raft {
         if readmitted_disk != Some(self.config.disk) {
             self.check_may_vote(term)?;
         }
-        self.check_against_missing_entry(last_log)
+        self.check_log_covers_missing_entry(last_log)
     }
 
     /// Returns true if this node must not start an election, because it has lost its disk or a committed entry.
@@ -110,7 +110,7 @@ impl Raft {
 
     /// Handles an election timeout on a node that has lost data, and so must not start an election. The leader seems to
     /// be down, so the node forgets it, and no longer redirects clients to it.
-    pub(super) fn wait_for_recovery(&mut self) {
+    pub(super) fn on_timeout_after_data_loss(&mut self) {
         self.reset_election_timer();
         if self.missing_entry().is_some() {
             self.announce_last_entry();
@@ -120,15 +120,15 @@ impl Raft {
     }
 
     /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
-    pub(super) fn apply_disk_entries(&mut self, first: Index, last: Index) {
-        if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.disk_entries()) {
+    pub(super) fn apply_registrations(&mut self, first: Index, last: Index) {
+        if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.registrations()) {
             self.update_identity(identity);
         }
     }
 
     /// Returns the command that registers the disks which are not in the log yet, if there are any.
     pub(super) fn disks_to_register(&self) -> Option<Command> {
-        self.trust.disks_to_register(self.log.disk_entries())
+        self.trust.disks_to_register(self.log.registrations())
     }
 
     /// On a leader, appends an entry that registers newly seen disks.
@@ -141,7 +141,7 @@ impl Raft {
     /// Handles a client's request to trust `node` again, with its current disk. `token` identifies the request.
     pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
-        let refusal = match self.trust.readmission(node, is_leader, self.log.disk_entries()) {
+        let refusal = match self.trust.readmission(node, is_leader, self.log.registrations()) {
             Readmission::AskLeader => return self.redirect_to_leader(token),
             Readmission::NotRefused => Refusal::NotRefused { node },
             Readmission::Cannot(reason) => Refusal::CannotReadmit { why: reason },
@@ -167,7 +167,7 @@ impl Raft {
 
     /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
     pub(super) fn update_identity(&mut self, identity: Identity) {
-        let Some(readmitted) = self.trust.update_identity(identity, self.log.disk_entries()) else { return };
+        let Some(readmitted) = self.trust.update_identity(identity, self.log.registrations()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, Disk { id: disk, since: entry }) in readmitted {
             self.report(Fact::Readmitted { peer, by: entry, disk });

@@ -171,7 +171,7 @@ impl<C> Requests<C> {
                      first"
                 );
                 let is_member = node.0 <= self.cluster.size();
-                reject(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.no_member(node) })
+                reject(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.not_a_member_error(node) })
             }
             Refusal::CannotReadmit { why } => reject(ErrorCode::CannotReadmit, why),
             Refusal::Unknown { id } => {

@@ -305,7 +305,7 @@ pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Res
 
 impl Settings {
     /// Returns the subset of the settings that a node prints in its first log line (START).
-    pub fn shown(&self) -> StartSettings {
+    pub fn summary(&self) -> StartSettings {
         StartSettings::Known {
             election_timeout: self.election_timeout,
             heartbeat_interval: self.heartbeat_interval,

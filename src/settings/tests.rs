@@ -1,6 +1,6 @@
 //! Tests for parsing a node's command line and environment.
 //!
-//! `read` returns a `Wanted`, the action that the command line requests: run a node, or print a text. `Settings::shown`
+//! `read` returns a `Wanted`, the action that the command line requests: run a node, or print a text. `Settings::summary`
 //! returns the settings that a node prints at startup. The setting `stop_with_stdin` makes a node exit when its
 //! standard input is closed.
 use super::*;
@@ -24,7 +24,7 @@ fn defaults_match_the_lab() {
     assert_eq!(settings.cluster, Cluster::of_size(3).unwrap());
     assert_eq!(settings.listen, "0.0.0.0:1234");
     assert_eq!(settings.data_dir, PathBuf::from("data/node_2"));
-    assert_eq!(settings.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s");
+    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s");
     assert!(settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
     assert_eq!((settings.color, settings.snapshot_log_bytes), (Color::Auto, 4 * 1024 * 1024));
 }
@@ -42,7 +42,7 @@ fn flags_override_variables_and_empty_variables_are_unset() {
     assert_eq!(parse_settings(&["1", "--color=always"], &no_color_env).color, Color::Always);
     assert_eq!(parse_settings(&["1", "--color=auto"], &no_color_env).color, Color::Never);
     assert!(settings.stop_with_stdin && settings.faults);
-    assert_eq!(settings.shown().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off, faults on");
+    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off, faults on");
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn peers_set_the_addresses_and_the_listen_port() {
     let settings = parse_settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
     assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "0.0.0.0:7001"));
     let settings = parse_settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
-    assert_eq!(settings.shown().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
+    assert_eq!(settings.summary().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
     assert_eq!(
         parse_settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes,
         256

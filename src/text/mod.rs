@@ -42,4 +42,4 @@ pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, lasting};
 pub use token::{MAX_NUMBER, Tokens, hex, number, one_of, push_hex, push_number};
 pub use value::Word;
-pub(crate) use value::values;
+pub(crate) use value::impl_word;

@@ -3,7 +3,7 @@
 //! Measured on 64 KiB: 6.6 GB/s. A byte-by-byte search reaches 1.3 GB/s. A predicate that uses `matches!` and returns
 //! `bool` reaches only 0.6 GB/s, because it compiles to branches.
 
-const CHUNK_BYTES: usize = 32;
+const SCAN_WIDTH: usize = 32;
 
 /// Returns the index of the first occurrence of `needle`.
 pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
@@ -14,8 +14,8 @@ pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
 /// Returns the index of the first byte for which `predicate` is nonzero, or the length if there is none. The predicate
 /// returns a number to avoid branches.
 pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
-    let (chunks, _) = bytes.as_chunks::<CHUNK_BYTES>();
-    let has_no_match = |chunk: &&[u8; CHUNK_BYTES]| {
+    let (chunks, _) = bytes.as_chunks::<SCAN_WIDTH>();
+    let has_no_match = |chunk: &&[u8; SCAN_WIDTH]| {
         let mut any_match = 0;
         for byte in *chunk {
             any_match |= predicate(*byte);
@@ -23,6 +23,6 @@ pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
         any_match == 0
     };
     let skipped_chunks = chunks.iter().take_while(has_no_match).count();
-    let rest = &bytes[skipped_chunks * CHUNK_BYTES..];
-    skipped_chunks * CHUNK_BYTES + rest.iter().position(|byte| predicate(*byte) != 0).unwrap_or(rest.len())
+    let rest = &bytes[skipped_chunks * SCAN_WIDTH..];
+    skipped_chunks * SCAN_WIDTH + rest.iter().position(|byte| predicate(*byte) != 0).unwrap_or(rest.len())
 }

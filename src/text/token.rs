@@ -10,7 +10,7 @@ use std::fmt::Display;
 use super::error::TextError;
 use super::quote::{shorten, split_quoted};
 use super::search::find;
-use super::value::{Word, values};
+use super::value::{Word, impl_word};
 
 /// The largest number in any format, and thus the largest term, index and sequence number: 2^53 - 1. Every JSON parser
 /// represents it exactly. No real cluster counts this high, and adding to it is far from overflowing a `u64`.
@@ -48,7 +48,7 @@ pub fn push_number(out: &mut String, mut number: u64) {
     out.extend(digits[start..].iter().map(|digit| char::from(*digit)));
 }
 
-values! {
+impl_word! {
     u64: "a number up to 9007199254740991", |out, value| push_number(out, *value), number;
     bool: "yes or no", |out, value| out.push_str(if *value { "yes" } else { "no" }),
         |word| if word == "yes" { Some(true) } else { (word == "no").then_some(false) };

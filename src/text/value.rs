@@ -11,7 +11,7 @@ pub trait Word: Sized {
 }
 
 /// Implements [`Word`] for each type from a description of its format, an encoder, and a parser.
-macro_rules! values {
+macro_rules! impl_word {
     ($($type:ty: $description:literal, $push:expr, $parse:expr;)+) => {$(
         impl Word for $type {
             const LIKE: &'static str = $description;
@@ -29,4 +29,4 @@ macro_rules! values {
     )+};
 }
 
-pub(crate) use values;
+pub(crate) use impl_word;

@@ -131,7 +131,7 @@ impl Trust {
 
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
     /// closes, and before a new hello from it is checked.
-    pub fn on_disconnect(&mut self, peer: NodeId) {
+    pub fn forget_distrust(&mut self, peer: NodeId) {
         self.untrusted.remove(&peer);
         self.refused_by.remove(&peer);
     }
@@ -266,9 +266,9 @@ impl Trust {
     /// Returns the nodes that this node does not trust, each with the reason.
     pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
         let reason = |node: NodeId| match self.untrusted.get(&node) {
-            _ if node == self.local.node => self.self_distrust_reason(log).or(self.check_registered(node)),
+            _ if node == self.local.node => self.self_distrust_reason(log).or(self.unregistered_reason(node)),
             Some(hello) => self.distrust_reason(hello, 0, log),
-            None => self.check_registered(node).or(self.awaiting_readmit(node, log)),
+            None => self.unregistered_reason(node).or(self.awaiting_readmit(node, log)),
         };
         let nodes = (1..=self.local.size).map(NodeId);
         nodes.filter_map(|node| Some((node, reason(node)?))).collect()
@@ -379,7 +379,7 @@ impl Trust {
     }
 
     /// Returns `NotNamed` if no committed entry has registered the node's disk yet.
-    fn check_registered(&self, node: NodeId) -> Option<Distrust> {
+    fn unregistered_reason(&self, node: NodeId) -> Option<Distrust> {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
     }
 }

@@ -2,10 +2,10 @@
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;
-use crate::text::{TextError, Tokens, Word, hex, number, push_hex, push_number, values};
+use crate::text::{TextError, Tokens, Word, hex, impl_word, number, push_hex, push_number};
 
 // Each row has a type, a description of its format for error messages, an encoder, and a parser.
-values! {
+impl_word! {
     // The id of an entry, or `0@0` for the position before the first entry.
     EntryId: "INDEX@TERM or 0@0", |out, id| push_id(out, *id),
         |word| any_id(word).filter(|id| (id.index == 0) == (id.term == 0));

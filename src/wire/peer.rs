@@ -30,7 +30,7 @@ use std::iter;
 use std::sync::Arc;
 
 use super::entry::{push_entry, read_entry};
-use crate::text::{Field, Form, TextError, Tokens, Word, lines, push_quoted, values};
+use crate::text::{Field, Form, TextError, Tokens, Word, impl_word, lines, push_quoted};
 use crate::types::field::{any_id, push_id};
 use crate::types::message::MAX_APPEND_ENTRIES;
 use crate::types::message::{Body, Conflict, Message};
@@ -219,7 +219,7 @@ impl Field for Arc<str> {
 }
 
 // Each row has a type, a description of its format for error messages, an encoder, and a parser.
-values! {
+impl_word! {
     Prev: "INDEX@TERM", |out, prev| push_id(out, prev.0), |word| any_id(word).filter(|id| id.index > 0 || id.term == 0).map(Prev);
     Conflict: "INDEX@TERM, the index at least 1", |out, conflict| push_id(out, conflict_id(*conflict)), |word| {
         let id = any_id(word).filter(|id| id.index > 0)?;

@@ -5,7 +5,7 @@
 use std::str::Split;
 use std::time::Duration;
 
-use crate::text::{Field, Fields, Form, Word, number, values};
+use crate::text::{Field, Fields, Form, Word, impl_word, number};
 use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
@@ -115,7 +115,7 @@ impl NodeStatus {
 }
 
 // Each row has a type, a description of its format for error messages, an encoder, and a parser.
-values! {
+impl_word! {
     Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
         |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),
         |word| parse_list(word, |node, parts| Some((node, parts.next()? == "up")));

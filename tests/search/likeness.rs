@@ -33,7 +33,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Log",
         "entries",
-        "base base_checksum checksums disk_entries recovered_index durable_index pending_batches \
+        "base base_checksum checksums registrations recovered_index durable_index pending_batches \
          last_batch_number last_metadata_batch_number",
     ),
     ("Trust", "identity last_hello untrusted", "local rules refused_by"),

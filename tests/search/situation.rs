@@ -122,13 +122,13 @@ impl Situation {
 
     /// Carries it out, but for the next step.
     fn handle(&mut self, id: NodeId, ready: Ready) -> Option<Input> {
-        let (overtaking, unsynced) = ready.begin();
+        let (overtaking, unsynced) = ready.split_at_sync();
         overtaking.into_iter().for_each(|(to, message)| self.send(id, to, message));
         for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
             self.node(id).disk.apply(record.clone()).expect("it can follow");
         }
         let mut next = None;
-        for effect in unsynced.synced() {
+        for effect in unsynced.after_sync() {
             match effect {
                 Effect::Send(to, message) => self.send(id, to, message),
                 Effect::Log(event) => self.printed.push(event),

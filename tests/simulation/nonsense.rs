@@ -62,12 +62,12 @@ impl Life {
     fn act(&mut self, random: &mut Random, mut inputs: Vec<Input>) -> Vec<Refusal> {
         let mut refusals = Vec::new();
         while !inputs.is_empty() {
-            let (_, unsynced) = self.raft.step(self.now, std::mem::take(&mut inputs)).begin();
+            let (_, unsynced) = self.raft.step(self.now, std::mem::take(&mut inputs)).split_at_sync();
             for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
                 self.disk.apply(record.clone()).expect("what is written can be read");
             }
             let mut applied = None;
-            for effect in unsynced.synced() {
+            for effect in unsynced.after_sync() {
                 match effect {
                     Effect::Install(meta) => {
                         if self.disk.base != meta.last {
@@ -97,8 +97,8 @@ impl Life {
         }
         let index = base + 1 + random.below(commit - base);
         let last = self.raft.log().id(index).expect("it is committed");
-        let meta = SnapshotMeta { last, sum: self.raft.log().sum(index), bytes: 10, crc: index as u32 };
-        assert!(!self.raft.opening(index).is_empty());
+        let meta = SnapshotMeta { last, sum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
+        assert!(!self.raft.opening_records(index).is_empty());
         self.disk.compact(last, meta.sum);
         let older = self.snapshot.replace(meta);
         self.act(random, vec![Input::SnapshotMade { meta }]);

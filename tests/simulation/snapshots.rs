@@ -65,7 +65,7 @@ impl World {
             false => raft.snapshot_due(&files),
         };
         let Some(through) = due.filter(|_| node.snapshots.job.is_none()) else { return Ok(()) };
-        let (id, sum, opening) = (raft.log().id(through), raft.log().sum(through), raft.opening(through));
+        let (id, sum, opening) = (raft.log().id(through), raft.log().checksum(through), raft.opening_records(through));
         let Some(id) = id else { return Ok(()) };
         let before = disk.durable.clone();
         self.disks[n].begin_file(opening);

@@ -33,7 +33,7 @@ impl RestartFilter {
     pub fn accepts(&mut self, line: &WatchedLine) -> bool {
         let (Some(event), Some((text, mark))) = (line.event(), Mark::split(line.text())) else { return false };
         // The mark identifies the process, even if its START line was missed.
-        let incarnation = mark.life(text);
+        let incarnation = mark.run_id(text);
         let process =
             self.0.entry(event.node).or_insert(Process { incarnation, self_restart_at: None, is_forwarded: false });
         if std::mem::replace(&mut process.incarnation, incarnation) != incarnation {

@@ -96,17 +96,17 @@ impl<'a> Client<'a> {
                 Ok(())
             }
             Ok(Request::Watch { past, marks }) => self.watch(past, marks),
-            Ok(query) => self.query(query),
+            Ok(query) => self.call_and_reply(query),
             Err(error) => self.reject(Answer::refusing(line, &error)),
         }
     }
 
     /// Sends a non-pipelined request to the raft loop and writes the reply.
-    fn query(&mut self, request: Request) -> io::Result<()> {
+    fn call_and_reply(&mut self, request: Request) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
         let budgets = &self.conn.budgets;
         if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
-            let permits = if local { &budgets.local_pages } else { &budgets.confirmed_pages };
+            let permits = if local { &budgets.local_read_permits } else { &budgets.quorum_read_permits };
             self.permit = permits.acquire(PAGE_PERMIT_TIMEOUT);
             if self.permit.is_none() {
                 let text = "too many large reads at the same time; try again later";
@@ -126,7 +126,8 @@ impl<'a> Client<'a> {
     /// Logs an invalid request and sends the error reply. Always returns an error, which closes the connection.
     fn reject(&mut self, error: Answer) -> io::Result<()> {
         if let Answer::Error { text, .. } = &error {
-            self.conn.log_error(format!("{} sent an invalid request: {text}; connection closed", self.conn.address));
+            self.conn
+                .log_client_error(format!("{} sent an invalid request: {text}; connection closed", self.conn.address));
         }
         self.reply(&mut error.into())?;
         Err(io::ErrorKind::InvalidData.into())

@@ -96,7 +96,7 @@ fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Resu
         return not_member(format!("this is {own_id} itself; help: give each node its own number and address"));
     }
     let Some(link) = node.links.get(&hello.node) else {
-        return not_member(node.cluster.no_member(hello.node));
+        return not_member(node.cluster.not_a_member_error(hello.node));
     };
     if link.faults().is_cut() {
         return Ok(None);
@@ -174,7 +174,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
         node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
     }
     if let Some(error) = error {
-        conn.log_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
+        conn.log_client_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
         conn.write_error(ErrorCode::BadRequest, &error);
         linger(&conn.stream);
     }
@@ -203,7 +203,7 @@ fn reject_hello(conn: &Connection, code: ErrorCode, text: &str) {
         ErrorCode::OtherIdentity => {
             conn.node.inbox.push(Incoming::Error { dedup_key: conn.dedup_key(text), text: log_text });
         }
-        _ => conn.log_error(log_text),
+        _ => conn.log_client_error(log_text),
     }
     conn.write_error(code, text);
     linger(&conn.stream);

@@ -29,16 +29,16 @@ pub struct ClientBudgets {
     pub line_memory: Arc<Budget>,
     /// Limits the replies (pages) in flight for reads of this node's local state. These reads have their own permits,
     /// so that reads waiting for a majority cannot block them.
-    pub local_pages: Arc<Permits>,
+    pub local_read_permits: Arc<Permits>,
     /// Limits the replies in flight for reads that a majority must confirm.
-    pub confirmed_pages: Arc<Permits>,
+    pub quorum_read_permits: Arc<Permits>,
 }
 
 impl ClientBudgets {
     pub fn new() -> Arc<ClientBudgets> {
-        let (local_pages, confirmed_pages) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
+        let (local_read_permits, quorum_read_permits) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
         let line_memory = Budget::new(CLIENT_LINE_BYTES);
-        Arc::new(ClientBudgets { line_memory, local_pages, confirmed_pages })
+        Arc::new(ClientBudgets { line_memory, local_read_permits, quorum_read_permits })
     }
 }
 
@@ -119,7 +119,7 @@ impl Connection {
     }
 
     /// Logs an error caused by the remote end.
-    pub fn log_error(&self, text: String) {
+    pub fn log_client_error(&self, text: String) {
         self.node.inbox.push(Incoming::ClientError { dedup_key: self.dedup_key(&text), text });
     }
 

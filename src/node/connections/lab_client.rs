@@ -93,7 +93,7 @@ impl LabClient<'_> {
     }
 
     fn log_invalid(&self, reason: &str) {
-        self.0.log_error(format!("{} sent an invalid request: {reason}", self.0.address));
+        self.0.log_client_error(format!("{} sent an invalid request: {reason}", self.0.address));
     }
 }
 

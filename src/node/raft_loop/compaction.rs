@@ -238,6 +238,6 @@ impl Compaction {
 /// Continues the log in a new file. Returns the job that writes the snapshot, with a copy of the state machine. That
 /// copy is cheap, because it shares its strings with the original.
 fn rotate_log(replica: &mut Replica) -> Result<Sealed, DiskError> {
-    let (first_records, store) = (replica.raft.opening(replica.store.last_applied()), replica.store.clone());
+    let (first_records, store) = (replica.raft.opening_records(replica.store.last_applied()), replica.store.clone());
     replica.write(replica.status(), |wal| wal.rotate(&first_records, store))
 }

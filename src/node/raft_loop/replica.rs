@@ -172,7 +172,7 @@ impl Replica {
     pub fn save_commit(&mut self) {
         if let Some(last) = self.raft.commit_to_save().filter(|last| last.index > self.saved_commit) {
             // `LogEnd` is an entry's id together with the checksum (`sum`) of the log up to that entry.
-            self.wal.save_commit(LogEnd { last, sum: self.raft.log().sum(last.index) });
+            self.wal.save_commit(LogEnd { last, sum: self.raft.log().checksum(last.index) });
             self.saved_commit = last.index;
         }
     }

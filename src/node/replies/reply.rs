@@ -24,7 +24,7 @@ impl From<Answer> for Reply {
 
 impl Reply {
     /// Creates a multi-line reply that consists of `lines`, followed by the closing line `end`.
-    pub fn page(lines: impl Iterator<Item = Answer> + Send + 'static, end: Answer) -> Reply {
+    pub fn list(lines: impl Iterator<Item = Answer> + Send + 'static, end: Answer) -> Reply {
         Reply::Page(Box::new(lines.chain([end])))
     }
 

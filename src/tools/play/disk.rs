@@ -126,7 +126,7 @@ impl VirtualCluster {
         let index = raft.commit_index();
         let last = raft.log().id(index).unwrap_or_default();
         // The new log file starts with records for the term, the vote, the disk ids and the entries after `index`.
-        let (base_records, checksum) = (raft.opening(index), raft.log().sum(index));
+        let (base_records, checksum) = (raft.opening_records(index), raft.log().checksum(index));
         node.write(base_records, None)?;
         let snapshot = Snapshot::new(&node.store, last, checksum)?;
         let meta = snapshot.meta;

@@ -62,7 +62,7 @@ impl VirtualCluster {
     /// Sends the messages that need not wait for the disk, then syncs the batch. If the node simulates a slow disk, the
     /// sync stays pending instead.
     pub fn handle_ready(&mut self, id: NodeId, ready: Ready) -> Result<(), String> {
-        let (early_messages, unsynced) = ready.begin();
+        let (early_messages, unsynced) = ready.split_at_sync();
         early_messages.into_iter().for_each(|(to, message)| self.send(id, to, &message));
         let node = self.node(id);
         if node.slow_disk && unsynced.batch().is_some() {
@@ -77,7 +77,7 @@ impl VirtualCluster {
         if let Some(batch) = unsynced.batch() {
             self.node(id).write(batch.records.clone(), batch.installs)?;
         }
-        unsynced.synced().into_iter().try_for_each(|effect| self.execute(id, effect))?;
+        unsynced.after_sync().into_iter().try_for_each(|effect| self.execute(id, effect))?;
         let node = self.node(id);
         if !node.holds_chunk_results {
             node.inbox.append(&mut node.chunk_results);

@@ -47,7 +47,7 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
 /// After slow requests, both limits above grow. They are capped at this value, or at the number of probes in half the
 /// timeout if that is larger. This value (11 s) exceeds the 10 s that a node waits for the end of a request line.
-const PROBES_FOR_SLOW_SEND: u32 = 22;
+const PROBE_LIMIT_CAP: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
 
@@ -85,7 +85,7 @@ pub struct Route<C> {
     last_tick: Duration,
     /// The highest `progress_probes` of any link since the client was last idle. It estimates how long it takes to send
     /// the requests.
-    max_probes: u32,
+    peak_probes: u32,
 }
 
 /// The connection on which requests are sent.
@@ -123,7 +123,17 @@ impl<C> Route<C> {
     pub fn new(cluster: &Cluster, whom: Whom, timeout: Duration, now: Duration) -> Route<C> {
         let endpoints = Endpoints::new(cluster);
         let (started_at, quiet_since, last_tick) = (now, now, now);
-        Route { whom, retries: true, endpoints, link: None, timeout, started_at, quiet_since, last_tick, max_probes: 0 }
+        Route {
+            whom,
+            retries: true,
+            endpoints,
+            link: None,
+            timeout,
+            started_at,
+            quiet_since,
+            last_tick,
+            peak_probes: 0,
+        }
     }
 
     /// Detects whether the client was suspended. Call it after each clock reading. Suspended time does not count
@@ -215,7 +225,7 @@ impl<C> Route<C> {
         // Unlike `disconnect`, keep the probe results: one of them may hold the connection to the next node.
         if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(reason);
-            (self.quiet_since, self.max_probes) = (now, self.max_probes.max(link.progress_probes));
+            (self.quiet_since, self.peak_probes) = (now, self.peak_probes.max(link.progress_probes));
         }
     }
 
@@ -241,9 +251,9 @@ impl<C> Route<C> {
                 // The node may have been re-elected since the connection was opened.
                 link.status = probed.status.clone();
             }
-            let limit = PROBES_FOR_SLOW_SEND.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
+            let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
-                .is_broken(probed, (2 * self.max_probes).min(limit))
+                .is_broken(probed, (2 * self.peak_probes).min(limit))
                 .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
         }
         let can_serve = match self.whom {
@@ -262,7 +272,7 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
-            self.max_probes = self.max_probes.max(std::mem::take(&mut link.progress_probes));
+            self.peak_probes = self.peak_probes.max(std::mem::take(&mut link.progress_probes));
             if std::mem::replace(&mut link.is_receiving, true) {
                 self.started_at += now.saturating_sub(self.quiet_since);
             }
@@ -285,7 +295,7 @@ impl<C> Route<C> {
         let reason = match exchange.heard(answer) {
             Heard::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);
-                self.max_probes = if exchange.may_be_committed() { self.max_probes } else { 0 };
+                self.peak_probes = if exchange.may_be_committed() { self.peak_probes } else { 0 };
                 return Ok(Some(outcome));
             }
             Heard::More => return Ok(None),

@@ -157,14 +157,14 @@ impl CrossChecks {
 
     /// Returns the violations that can only be detected once all lines have been observed.
     pub fn finish(&self, terms: &Terms, sole_disks: &SoleDisks) -> Vec<Violation> {
-        let stale_candidates = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
+        let stale_log_violations = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
         let vote_violations =
             self.vote_claims.iter().filter_map(|claim| self.check_vote_claim(claim.disk(sole_disks)?, claim));
         let replica_violations = self
             .replica_claims
             .values()
             .filter_map(|(last, claim)| self.check_replica_claim(terms, claim.disk(sole_disks)?, claim, *last));
-        stale_candidates.chain(vote_violations).chain(replica_violations).collect()
+        stale_log_violations.chain(vote_violations).chain(replica_violations).collect()
     }
 
     /// Checks that the voter's own lines do not rule out the claimed vote.

@@ -41,7 +41,7 @@ pub struct MarkInfo {
 
 impl MarkInfo {
     pub fn new(text: &str, mark: Mark) -> MarkInfo {
-        MarkInfo { life: mark.life(text), number: mark.number, is_start: mark.is_start(text) }
+        MarkInfo { life: mark.run_id(text), number: mark.number, is_start: mark.is_start(text) }
     }
 }
 
