@@ -71,8 +71,8 @@ impl Mark {
         Some((text.trim_end(), Mark { number, letters }))
     }
 
-    /// Returns the offset just after the first mark in `text`, where the first line ends. Ignores `#` in quoted
-    /// strings.
+    /// Returns the offset just after the first mark in `text`, ignoring `#` in quoted strings. Used to split lines that
+    /// have lost the newlines between them.
     pub fn end(text: &[u8]) -> Option<usize> {
         let mut scanner = Strings::default();
         let mark_end = |at: usize| {

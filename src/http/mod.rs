@@ -6,7 +6,8 @@
 //! and a missing or duplicate Host.
 //!
 //! Keep-alive, pipelining (handled sequentially), HEAD, chunked request bodies and `Expect: 100-continue` are
-//! supported. TLS, compression, ranges and upgrades are not. [`xml_rpc`] encodes and decodes XML-RPC bodies.
+//! supported. TLS, compression, ranges and upgrades are not. [`caller`] rejects cross-site requests, and [`xml_rpc`]
+//! encodes and decodes XML-RPC bodies.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
@@ -110,7 +111,7 @@ pub trait Service {
     fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;
     /// Handles a request that [`Service::admit`] has accepted, and returns the response.
     fn answer(&self, head: &Head, body: Vec<u8>, guard: Self::Admitted) -> Response;
-    /// Builds the response for a request that the server has rejected.
+    /// Builds the error response for a request that the server has already rejected.
     fn refuse(&self, error: &HttpError) -> Response;
 }
 

@@ -8,11 +8,11 @@ const LOG_TO_SNAPSHOT_RATIO: u64 = 2;
 /// the transfer.
 const TRANSFER_LIMIT_FACTOR: u64 = 4;
 
-/// The total size of the appended strings from which a snapshot must free enough space (see [`frees_enough`]).
+/// Once the appended strings total this many bytes, a snapshot must be worth writing (see [`frees_enough`]).
 ///
 /// Strings are never deleted, so every snapshot contains all of them. If they are long, a snapshot is hardly smaller
-/// than the log that it replaces. From this size on, a snapshot is therefore taken only if the files on disk are more
-/// than 25% larger than the strings.
+/// than the log that it replaces. At this size or above, a snapshot is therefore taken only if the files on disk are
+/// more than 25% larger than the strings.
 const LARGE_STATE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns whether a snapshot would free enough space to be worth writing. `stored_bytes` is the size of the log plus

@@ -3,8 +3,6 @@
 //! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
 //! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
 //! reach a majority steps down. One setting enables both, because either alone livelocks in a partial partition.
-//!
-//! `report` prints a line. A `Fact` is the content of that line, and a `Reason` is the explanation in it.
 
 use std::time::Duration;
 
@@ -38,6 +36,7 @@ impl Raft {
             _ => self.check_vote_after_data_loss(term, last_log, disk).and_then(|()| self.check_up_to_date(last_log)),
         };
         self.send(candidate, Body::PreVoteReply { granted: vote.is_ok() });
+        // Log the decision.
         self.report(match vote {
             Ok(()) => Fact::Granted { pre: true, to: candidate, term },
             Err(reason) => Fact::Denied { pre: true, to: candidate, why: reason },
@@ -76,6 +75,7 @@ impl Raft {
     pub(super) fn check_quorum(&mut self) {
         let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
         let elapsed = self.now.saturating_sub(leader.last_majority_contact(self.now));
+        // `may_lead_for` returns the time left until the leader must step down.
         match self.config.rules.may_lead_for(elapsed, self.config.election_timeout.0) {
             Some(remaining) => self.arm_check_quorum(remaining),
             None => self.become_follower(None, Reason::NoAnswers { quiet: elapsed }),

@@ -39,17 +39,17 @@ pub enum Input {
     Peer { peer: NodeId, state: PeerState, why: Reason },
     /// This node has finished writing its own snapshot, which replaces the log up to `meta.last`.
     SnapshotMade { meta: SnapshotMeta },
-    /// A chunk of a leader's snapshot is stored (see [`Effect::StoreChunk`]). `through` is the total bytes stored so
-    /// far.
+    /// A chunk of a leader's snapshot is stored (see [`Effect::StoreChunk`]). `through` is the number of bytes stored
+    /// so far.
     ChunkStored { meta: SnapshotMeta, through: u64 },
-    /// A leader's snapshot is complete, synced and verified. `identity` is the cluster id and the disks in it.
+    /// A leader's snapshot is complete, synced and verified. `identity` holds the snapshot's cluster id and disk ids.
     ///
     /// `goes_on` is true if the snapshot extends this node's applied state. It is false only if the nodes were restored
     /// from backups of different ages, and their logs have diverged.
     SnapshotStored { meta: SnapshotMeta, identity: Identity, goes_on: bool },
     /// A leader's snapshot was discarded: it is corrupt, a chunk is out of order, or the disk or the queue is full.
     SnapshotBroken { meta: SnapshotMeta, why: String },
-    /// Continue: requests a step without any new event, for example to apply the remaining committed entries.
+    /// Requests a step without any new event, for example to continue applying committed entries.
     GoOn,
     /// The heartbeat timer ticked.
     HeartbeatDue,
@@ -87,7 +87,7 @@ pub enum Refusal {
     /// The outcome is unknown: this node lost leadership before the entry `id` was committed. It may be committed
     /// later.
     Unknown { id: EntryId },
-    /// There is nothing to readmit: the cluster already trusts the node, or the node has not connected.
+    /// A `Readmit` request is unnecessary: the cluster already trusts the node, or the node has not connected.
     NotRefused { node: NodeId },
     /// The node cannot be readmitted, for the reason in `why`.
     CannotReadmit { why: String },

@@ -47,9 +47,9 @@ struct Pending<C> {
 
 /// The routing decision for a submitted request, returned by [`Requests::submit`].
 pub enum Asked<C> {
-    /// Pass this input to the algorithm. The request is now pending.
+    /// The algorithm must process the request: pass it this input. The request is now pending.
     Algorithm(Input),
-    /// Answer the request directly from this node's state.
+    /// The node can answer the request directly from its own state.
     Node(Request, C),
 }
 
@@ -133,6 +133,7 @@ impl<C> Requests<C> {
                 Answer::error(ErrorCode::SessionGap { expected }, text)
             }
             Applied::Expired => Answer::error(ErrorCode::SessionExpired, &reason()),
+            // A retry whose result is no longer cached.
             Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &reason()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };

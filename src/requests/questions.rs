@@ -1,7 +1,7 @@
 //! Builds the responses to queries from a node's own state: its status, a new client session, or a page of strings or
 //! keys.
 //!
-//! An `Answer` is one line of a response. `Seen` tells the client how up to date the result of a read is.
+//! An `Answer` is one line of a response.
 
 use std::iter;
 use std::time::Duration;
@@ -89,6 +89,7 @@ pub fn session(applied: Index, nonce: u64) -> Answer {
 /// Returns the response to `log`, `get` or `keys`. `since_contact` is the time since the last contact with a leader or,
 /// on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
+    // Tells the client how up to date the result is.
     let seen = Seen { applied: store.last_applied(), heard: since_contact };
     match request {
         Request::Log { from, .. } => {

@@ -78,8 +78,8 @@ pub struct Store {
     /// The estimated memory use of `lists` in bytes.
     memory_bytes: usize,
     sessions: Sessions,
-    /// The cluster id, and the id of the data directory ("disk") that each node must use. `Names` entries set these
-    /// ids, and a `Readmit` entry replaces a lost disk. Kept here so that snapshots include them.
+    /// The cluster id, and the id of the data directory ("disk") that each node must use. [`Command::Names`] registers
+    /// these ids, and [`Command::Readmit`] replaces a lost disk. Kept here so that snapshots include them.
     identity: Identity,
 }
 
@@ -105,10 +105,11 @@ impl Store {
         }
     }
 
-    /// Returns whether this store can descend from the state that results from applying `entries` to `earlier`.
+    /// Returns whether this store could be a later state of `earlier`, once `entries` are applied to `earlier`.
     ///
-    /// The lab's log of that state must be a prefix of this store's. Each of its lists must have been last changed here
-    /// by the same entry or a later one. The check therefore misses a diverged history that changed the list later.
+    /// The lab's log in `earlier` must be a prefix of the one in `self`. For each list in `earlier`, the last change in
+    /// `self` must be the same entry or a later one. The check therefore misses a diverged history that changed the
+    /// list later.
     pub fn descends_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));

@@ -12,7 +12,7 @@ use crate::text::{find, unpoisoned};
 
 /// The buffer size of an idle connection. Ten thousand idle connections need 40 MiB.
 const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
-/// The buffer size for a long line. It fits a line with a client's longest string (64 KiB), unless much is escaped.
+/// The buffer size for a long line. A client's longest string (64 KiB) fits in it, unless it has many escapes.
 const LONG_BUFFER_BYTES: usize = 128 * 1024;
 /// The maximum number of long buffers kept for reuse. Without reuse, allocation would take a third of the time spent
 /// reading long lines.
@@ -134,7 +134,7 @@ impl<R: Read> LineReader<R> {
         LineReader { stream, max_len, budget, reserved: 0, buffer: Vec::new(), start: 0, searched: 0, end: 0 }
     }
 
-    /// Lifts the limits for another node: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
+    /// Marks the stream as a peer's: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
     pub fn trust(&mut self) {
         self.release_buffer(Vec::new());
         (self.max_len, self.budget) = (MAX_LINE_BYTES, None);
@@ -316,6 +316,7 @@ mod tests {
 
     #[test]
     fn lines_are_independent_of_chunk_boundaries() {
+        // `cases` multiplies the count by the environment variable `CASES`.
         for seed in 0..cases(10) {
             let mut random = Random::from_seed(seed);
             let max_len = 1 << random.below(20);

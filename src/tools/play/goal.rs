@@ -81,6 +81,7 @@ mod tests {
     use super::Score;
     use crate::tools::play::story;
 
+    /// Plays the story `text`, asserts that it has no error, and returns its score.
     fn score(text: &str) -> Option<Score> {
         let run = story(text);
         assert_eq!(run.wrong, None, "{text}");

@@ -2,8 +2,6 @@
 //!
 //! All addresses are probed concurrently, so a frozen node does not delay the others. A probe opens a connection and
 //! requests the node's status. Nodes do not log status requests, so probes do not clutter their output.
-//!
-//! [`NoAnswer`] is the error for a failed request, and [`Why`] is its kind.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -71,11 +69,11 @@ pub struct Endpoint<C> {
     pub address: String,
     /// The node that has replied at this address. The user's list need not be ordered by node id.
     pub node: Option<NodeId>,
-    /// The reason why this endpoint has not served the current request.
+    /// The reason why this endpoint has not served the current request: an error, or that it is not the leader.
     pub problem: Option<NoAnswer>,
     /// The longest disk sync that the node has reported during the current request.
     pub longest_sync: Duration,
-    /// Whether the client has left this endpoint because it was slow, and another one could serve the request.
+    /// Whether the client switched from this endpoint to another because this one was slow.
     pub(super) was_slow: bool,
     /// The time and reason of the node's last "not ready" reply to the current request, a local read.
     pub(super) not_ready: Option<(Duration, String)>,
@@ -239,10 +237,10 @@ impl<C> Endpoints<C> {
         !self.all.iter().any(Endpoint::is_unknown)
     }
 
-    /// Returns whether another round of probes would be useless. That is the case if all probes completed quickly.
+    /// Returns whether the search for a node can stop. It can once all probes have completed, if none was slow.
     ///
-    /// A slow probe may be caused by the client's own link or name server. The search then continues until a node has
-    /// replied quickly and `is_late` shows that the caller has waited long enough.
+    /// A slow probe is inconclusive, because the cause may be the client's own link or name server. The search then
+    /// continues until some node has replied quickly and the caller has waited long enough (`is_late`).
     pub(super) fn is_search_exhausted(&self, is_late: bool) -> bool {
         let is_quick = |endpoint: &Endpoint<C>| endpoint.latency < PROBE_TIMEOUT;
         let has_quick_answer = self.statuses().any(|(index, _)| is_quick(&self.all[index]));

@@ -1,7 +1,5 @@
 //! Unit tests for each rule of [`Route`], which selects the node for a client's request and decides when to resend.
 //! `tests/simulation/slow.rs` tests the rules against whole clusters.
-//!
-//! [`Whom`] is the target of the request, and [`Why`] is the kind of a connection error.
 
 use std::time::Duration;
 
@@ -43,8 +41,9 @@ fn slow(node: Node) -> Node {
 
 /// A client with one request, and mock nodes that reply only to probes. A connection is represented by its address.
 struct Client {
+    /// Selects the node for the request, and decides when to resend.
     route: Route<String>,
-    /// The client's operation: a single request.
+    /// The client's operation: a single request. The tests use `Question::page` for writes too.
     operation: Question,
     nodes: Vec<Node>,
     now: Duration,
