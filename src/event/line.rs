@@ -285,7 +285,8 @@ impl FromStr for Event {
 }
 
 impl Event {
-    /// Parses a line whose column padding may have been collapsed, for example by a web page or an email client.
+    /// A lenient `from_str`: also accepts a line whose padding was collapsed, for example by a web page or an email
+    /// client.
     pub fn read(line: &str) -> Option<Event> {
         line.parse().ok().or_else(|| {
             let line = collapse_whitespace(line);

@@ -234,6 +234,7 @@ fn random_input_does_not_panic() {
 struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
+    /// This service reserves nothing for a request body, so it needs no guard.
     type Admitted = ();
 
     fn admit(&self, head: &Head) -> Result<(), Response> {

@@ -18,7 +18,7 @@ impl Raft {
         self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
     }
 
-    /// Returns the time since `then` in whole milliseconds, so that it matches the timestamps of the printed lines.
+    /// Returns the time since `earlier` in whole milliseconds, to match the timestamps of the printed lines.
     pub(super) fn since(&self, earlier: Duration) -> Duration {
         Duration::from_millis(self.now.as_millis().saturating_sub(earlier.as_millis()) as u64)
     }

@@ -20,7 +20,7 @@ impl Raft {
             return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
         }
         let is_trusted = self.check_sender(hello, Some(&message));
-        // `heeds` returns `None` for an untrusted sender. It is a rule so that tests can replace it with a bug.
+        // Drop the message if its sender is untrusted. Tests can replace `rules` to inject a bug here.
         let Some(message) = self.config.rules.heeds(message, is_trusted) else { return };
         if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
             return self.report_error(format!(

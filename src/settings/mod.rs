@@ -3,7 +3,7 @@
 //!
 //! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
 //! to [`Settings`], and set that field in `validate`. Each error is one line that states the flag or variable, the
-//! given value, and the allowed values. The helper `shown` quotes and truncates the given value for these errors.
+//! given value, and the allowed values.
 
 pub mod cluster;
 pub mod flags;
@@ -40,6 +40,7 @@ str_enum! {
 impl Color {
     pub fn read(input: &str) -> Result<Color, String> {
         let color = Color::ALL.into_iter().find(|color| color.name() == input);
+        // Here and below, `shown` quotes and truncates a value for an error message.
         color.ok_or_else(|| format!("expected auto, always or never, got {}", shown(input)))
     }
 }
@@ -68,7 +69,7 @@ pub struct Settings {
     pub stop_with_stdin: bool,
 }
 
-/// The result of parsing the command line: the action that the user wants.
+/// The action that the command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// Run a node with these settings.

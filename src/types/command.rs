@@ -80,6 +80,7 @@ pub struct Names {
 impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
+        // `push_quoted_plainly` is the legacy quoting.
         self.push_strings_with(out, if self.plain { push_quoted_plainly } else { push_quoted });
     }
 

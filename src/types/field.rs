@@ -32,7 +32,7 @@ pub fn push_id(out: &mut String, id: EntryId) {
     push_number(out, id.term);
 }
 
-/// Parses `index@term`. Either number may be 0.
+/// Parses an entry id, `index@term`. Either number may be 0.
 pub fn any_id(text: &str) -> Option<EntryId> {
     let (index, term) = text.split_once('@')?;
     Some(EntryId { term: number(term)?, index: number(index)? })
@@ -48,7 +48,8 @@ pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
     tokens.read_word("the entry", "INDEX@TERM, both at least 1", real_id)
 }
 
-/// Parses a client's session id: the log index `born`, a hyphen, and a nonce of 16 hexadecimal digits.
+/// Parses a client's session id: a log index from before the session began (`born`), a hyphen, and a nonce of 16
+/// hexadecimal digits.
 pub fn client_id(text: &str) -> Option<ClientId> {
     let (born, nonce) = text.split_once('-')?;
     Some(ClientId { born: number(born)?, nonce: hex(nonce, 16)? })
@@ -66,7 +67,7 @@ pub fn node_id(text: &str) -> Option<NodeId> {
     named_node(text).filter(|_| text.starts_with("node_"))
 }
 
-/// Parses a node id as typed by a user: `node_1` or `1`.
+/// Like [`node_id`], but also accepts the bare number that a user may type: `node_1` or `1`.
 pub fn named_node(text: &str) -> Option<NodeId> {
     let id = number(text.strip_prefix("node_").unwrap_or(text))?;
     (1..=MAX_CLUSTER_SIZE).contains(&id).then_some(NodeId(id))

@@ -87,8 +87,8 @@ pub enum Body {
     /// RequestVote arguments (Figure 2, §5.2).
     ///
     /// - `last`: `lastLogIndex` and `lastLogTerm`.
-    /// - `voter` (extension): the disk id with which the receiver was readmitted, if the sender knows of one. The
-    ///   receiver may not have the readmit entry yet. If this id is its own, it knows that it may vote again.
+    /// - `voter` (extension): the receiver's disk id according to its readmit entry, if the sender knows of one. The
+    ///   receiver may not have that entry yet, so a matching id tells it that it may vote again.
     RequestVote { last: EntryId, voter: Option<DiskId> },
     /// RequestVote results (Figure 2). `granted` is `voteGranted`.
     RequestVoteReply { granted: bool },
@@ -121,7 +121,8 @@ pub enum Body {
     /// - `offset`: `offset`, in bytes.
     /// - `data`: `data[]`, a chunk of the snapshot's text. There is no `done`: the last chunk ends at `meta.bytes`.
     InstallSnapshot { meta: SnapshotMeta, offset: u64, data: Arc<str> },
-    /// InstallSnapshot results, which acknowledge a chunk. Figure 13 has only the term, so all fields are extensions.
+    /// InstallSnapshot results: the follower has accepted a chunk. Figure 13 has only the term, so all fields are
+    /// extensions.
     ///
     /// - `last`, `crc`: the snapshot's last entry and CRC-32, which identify it.
     /// - `through`: how many bytes of the snapshot the follower has stored so far.

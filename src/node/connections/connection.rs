@@ -1,9 +1,9 @@
 //! The thread that serves one inbound connection. A peer starts with a *hello*, the handshake line with its node ID and
 //! the ID of its disk (its data directory). Any other connection is from a client.
 //!
-//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the remote end
-//! gets one `error` line that states what was expected. Then the remaining input is drained (`linger`), so that the
-//! line is not lost in a TCP reset, and the connection is closed.
+//! Peers are served here, and clients in `client`. On malformed input, the remote end gets one `error` line that states
+//! what was expected. Then the remaining input is drained (`linger`), so that the line is not lost in a TCP reset, and
+//! the connection is closed.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};
@@ -30,9 +30,10 @@ use crate::wire::slots::Slot;
 
 /// Serves a connection until it closes.
 ///
-/// `slot` is the connection's place among the limited number of clients. If it is `None`, the limit is reached and only
-/// a peer is accepted. The listener counts the clones of `client_counter` to enforce its limit. This clone is dropped
-/// after a peer's handshake, because peers do not count.
+/// `slot` is `None` if all client slots are taken. Only a peer is then accepted.
+///
+/// The listener also limits the number of connection threads, by counting the clones of `client_counter`. Peers are
+/// exempt, so this clone is dropped after a peer's handshake.
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     let (node, stream) = (&conn.node, &conn.stream);
     let peers_only = slot.is_none();
@@ -50,6 +51,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     {
         let prefix = reader.buffered().to_vec();
         drop(reader);
+        // HTTP on this port is XML-RPC from the lab's Python client.
         return lab_client::serve(conn, prefix, &slot);
     }
     node.gate.wait_if_paused();

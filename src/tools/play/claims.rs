@@ -102,19 +102,20 @@ pub enum Finding {
     /// A `see` claim failed: node `by` (or any node or client, if `None`) has no matching line. `nearest` is the line
     /// that matches the most words of the claim.
     Missing { by: Option<NodeId>, nearest: Option<usize> },
-    /// A `never` claim failed: the line at this index matches.
+    /// A `never` claim failed: the forbidden line appeared, at this index.
     Came(usize),
-    /// A `see judge:` claim failed: the run does not violate this property.
+    /// A `see judge:` claim failed: it expects a violation, but the run kept this property.
     Kept(Property),
     /// A `never judge:` claim failed: these lines violate the property, and the text explains how.
     Broken(Vec<usize>, String),
 }
 
+// `ReadClaim` is the trait through which the story parser parses a claim.
 impl ReadClaim for Claim {
     /// Parses a claim such as `2 3: COMMIT "SET 5"`, `*: STATE`, `client: redirect`, `STATE` or
     /// `judge: election-safety`.
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Claim, String> {
-        // The first colon ends the subject (nodes, `client` or `judge`). After any other text, it is part of the claim.
+        // The text before the first colon is the subject only if it names nodes, `client` or `judge`.
         let (before, after) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let is_name = |word: &str| number(word).is_some() || node_id(word).is_some();
@@ -216,7 +217,8 @@ impl Claim {
             Subject::AnyNode | Subject::Client | Subject::Run(_) => vec![None],
         };
         let queries: Vec<Sought> = self.words.iter().map(|word| word.query(entries)).collect();
-        // Returns the item of that list that a line counts for, or `None` if the claim does not apply to the line.
+        // Maps a line to the node that printed it, in the form that `missing` uses. Returns `None` if the claim does
+        // not apply to the line.
         let source_of = |event: Option<&Event>| match (&self.subject, event) {
             (Subject::AnyNode, Some(_)) | (Subject::Client, None) => Some(None),
             (Subject::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
@@ -260,7 +262,7 @@ fn topic_can_match(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
     (!is_pre_vote || accepts_pre_vote) && kinds.iter().all(|kind| *kind == topic || !is_topic(kind))
 }
 
-/// Returns true for the columns before the topic, and for strings and entry ids, which may appear anywhere.
+/// Returns true for words that do not narrow down the topic: a node, a term, a role column, a string or an entry id.
 fn is_column(kind: &str) -> bool {
     ["node_1", "t1", "LEADER", "text", "entry"].contains(&kind)
 }
@@ -327,6 +329,7 @@ impl Finding {
 
 impl Word {
     fn parse(word: &str) -> Word {
+        // `real_id` parses an entry id whose index and term are both at least 1.
         match (real_id(word), word.strip_prefix('t').and_then(number)) {
             (Some(id), _) => Word::Entry(id),
             (_, Some(term)) => Word::Term(term),

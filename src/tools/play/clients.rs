@@ -28,6 +28,7 @@ impl VirtualCluster {
         for (label, request) in requests {
             // Each request counts as a move in the user's score.
             self.trace.extend([TraceItem::Move, TraceItem::Client { at: now, request: label.clone(), answer: None }]);
+            // The request is routed either to the Raft algorithm or to the node itself.
             match self.node(id).requests.submit(request, label, now) {
                 Asked::Algorithm(input) => inputs.push(input),
                 // A real node answers these requests without the algorithm. The simulation does not support them.

@@ -54,7 +54,8 @@ impl VirtualNode {
         }
     }
 
-    /// Writes a batch of records to the disk. If `installs` is set, also saves that received snapshot.
+    /// Writes a batch of records to the disk. If `installs` is set, also saves the received snapshot that it
+    /// identifies.
     ///
     /// A batch that starts with [`Record::Base`] starts a new log file. Such a batch repeats all records that are still
     /// needed, so the older records are dropped.

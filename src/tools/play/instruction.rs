@@ -31,6 +31,7 @@ pub enum Instruction<C = Claim> {
     /// Lets this much time pass.
     Run(Duration),
     DeliverAll,
+    /// Delivers the messages in flight that the selector `Messages` matches.
     Deliver(Messages),
     Drop(Messages),
     Duplicate(Messages),
@@ -41,6 +42,7 @@ pub enum Instruction<C = Claim> {
     Crash(Vec<NodeId>),
     Restart(Vec<NodeId>),
     Snapshot(Vec<NodeId>),
+    /// Cuts these one-way links.
     Cut(Vec<Direction>),
     Heal(Vec<Direction>),
     /// Cuts these links, and heals all others.
@@ -90,6 +92,7 @@ impl<C: ReadClaim> Instruction<C> {
             "timer" => Instruction::Timer(members.one_node(&words)?),
             "run" => {
                 let mut tokens = Tokens::new(rest.trim());
+                // The limit is the same as for a node's pause or downtime.
                 let duration = read_time(&mut tokens, MAX_ABSENCE).map_err(error_text)?;
                 tokens.end().map_err(error_text)?;
                 Instruction::Run(duration)

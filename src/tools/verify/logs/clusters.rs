@@ -2,8 +2,7 @@
 //! one file, or the files of several students.
 //!
 //! A disk is a node's data directory, which has a random ID. A process logs its own disk ID in its START line, and a
-//! peer's disk ID in a PEER line. A `Fact` is the payload of a line. A line is verified (`is_sure`) if it ends with a
-//! valid checksum tag, called a mark.
+//! peer's disk ID in a PEER line. A mark is the checksum tag at the end of a line.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,8 +14,8 @@ use crate::types::{DiskId, NodeId};
 pub struct Belongs {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The cluster under which the process is reported. This is normally `cluster`. If all processes of `cluster` have
-    /// marks and none ever connected to a peer, it is the preceding run instead (or the first, if none precedes it).
+    /// The cluster under which the process is reported, normally `cluster` itself. The exception is a cluster whose
+    /// processes all have marks and never connected to a peer. It joins the previous run, or else the first one.
     pub run: usize,
 }
 
@@ -83,6 +82,7 @@ pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
     processes.iter().for_each(|_| _ = tracker.add_process());
     let mut has_peer = vec![false; processes.len()];
     for (i, process) in processes.iter().enumerate() {
+        // Use only the lines that a valid mark has verified.
         for line in process.lines.iter().filter(|line| line.is_sure) {
             has_peer[i] |= matches!(line.event.fact, Fact::Peer { disk: Some(_), .. });
             tracker.observe(i, &line.event);
@@ -103,8 +103,8 @@ pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
 }
 
 /// Groups the processes of older releases, which logged neither marks nor disk IDs. A node's n-th new disk is assumed
-/// to belong to the n-th run. There are only as many runs as every node has had new disks; further disks join the last
-/// run.
+/// to belong to the n-th run. The node with the fewest new disks determines the number of runs. Any further disks join
+/// the last run.
 fn group_unmarked(processes: &[ProcessLines], sets: &mut UnionFind) {
     let mut disk_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut disk_numbers = Vec::new();

@@ -1,6 +1,6 @@
 //! Puts the log output of one node in order across its restarts. Each restart begins a new process.
 //!
-//! Lines show only the time of day, so whole days are added to keep the timestamps increasing past midnight.
+//! Lines show only the time of day, so their dates must be inferred.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +37,7 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
     for (cluster, process) in sort_processes(processes) {
         for (i, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
             let is_first = i == 0;
+            // Add whole days, so that the timestamps keep increasing past midnight.
             event.at = order::on_its_day(event.at, prev_time, is_first);
             prev_time = event.at;
             lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
