@@ -46,8 +46,8 @@ pub const FIRST_FILE: u64 = 1;
 pub const FIRST_BATCH: u64 = 1;
 /// The number of the opening batch, which follows the header in every file but the first.
 pub const OPENING_BATCH: u64 = 2;
-/// An upper bound on the length of the header. A crash while initializing a new disk cannot leave a longer file, so a
-/// longer file without a valid header is corrupt.
+/// An upper bound on the length of the header (the [`Owner`] record). A crash while initializing a new disk cannot
+/// leave a longer file, so a longer file without a valid header is corrupt.
 pub const MAX_OWNER_BYTES: usize = 128;
 
 /// Returns the name of the log file with the given number.
@@ -69,7 +69,7 @@ impl fmt::Display for RecordPosition {
     }
 }
 
-/// A position in the log, with the running checksum up to it. It is the end of a *prefix*, so the log may continue.
+/// Identifies a prefix of the log, by its last entry and its checksum. The log itself may be longer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
     /// The last entry of the prefix.
@@ -96,8 +96,8 @@ pub struct Scanned {
     pub base: Option<LogEnd>,
     /// The combined size of the header and the opening batch in bytes; 0 for the first file.
     pub opening: usize,
-    /// Whether the base is missing from the preceding log. This happens if the node crashed while installing the
-    /// leader's snapshot. Such a file has nothing after its opening batch, and must be discarded.
+    /// Whether the file's base is missing from the snapshot and the earlier files. This happens if the node crashed
+    /// while installing the leader's snapshot. Such a file has nothing after its opening batch, and must be discarded.
     pub unfounded: bool,
 }
 

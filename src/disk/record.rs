@@ -69,18 +69,19 @@ fn is_readable(record: &Record) -> bool {
         Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_node),
         Record::Truncate { from } => in_range(*from),
         Record::Identity(identity) => {
+            // `since` is the id of the entry that readmitted the node with this disk.
             let disk_ok = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
             identity.disks.iter().all(|(node, disk)| is_node(node) && disk_ok(disk))
         }
         Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
         Record::Entry(entry) => {
-            // `born` is the log index that is part of a session id.
+            // `born` is a log index that was committed when the session was created. It is part of the client id.
             let session_ok = |session: &Option<Session>| {
                 session.is_none_or(|session| in_range(session.seq) && session.client.born <= MAX_NUMBER)
             };
             let is_valid_command = match &entry.command {
                 Command::Noop => true,
-                // `Names` tells the cluster each node's disk, and `Readmit` replaces a lost one.
+                // `Names` registers the nodes' disks, and `Readmit` replaces a lost one.
                 Command::Names(names) => names.disks.keys().all(is_node),
                 Command::Readmit { node, .. } => is_node(node),
                 Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && session_ok(session),
@@ -101,6 +102,7 @@ fn is_readable(record: &Record) -> bool {
 pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;
+    // Prefix error messages with the record's keyword.
     tokens.about(kind);
     if kind == "node" {
         read_owner(tokens).map(WalLine::Owner)

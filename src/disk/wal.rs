@@ -9,7 +9,7 @@
 //!
 //! 1. [`Wal::rotate`] starts a new file. Its *opening* batch names the *base*, the last entry that the snapshot will
 //!    cover, and repeats the term, the vote and all later entries.
-//! 2. `rotate` returns a [`Sealed`], a job that writes the snapshot on another thread.
+//! 2. The caller runs the job that `rotate` returns ([`Sealed`]) on another thread. It writes the snapshot.
 //! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
 use std::fs::{File, OpenOptions};
@@ -60,7 +60,7 @@ pub(super) struct ActiveFile {
 /// The outcome of [`Wal::publish`].
 #[derive(Debug)]
 pub enum Published {
-    /// The snapshot is now the node's current one.
+    /// The snapshot has its final name, and is now the node's current one.
     InPlace(Arc<SnapshotFile>),
     /// A newer snapshot was installed in the meantime. The caller must drop this one, which deletes its file and can be
     /// slow.
@@ -189,8 +189,8 @@ impl Wal {
     /// Seals the active file, and starts a new one with the records in `opening` (see
     /// [`crate::raft::Raft::opening_records`]). The new file is durable when this returns.
     ///
-    /// `store` is the state machine as of the base of `opening`. Returns a job that writes it as a snapshot, and can
-    /// run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].
+    /// `store` is the state machine as of the base of `opening`. The returned [`Sealed`] is a job that writes it as a
+    /// snapshot, and can run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].
     ///
     /// After a restart the node may have applied fewer entries than before, so the new base can be lower than the old
     /// one.

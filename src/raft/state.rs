@@ -218,7 +218,8 @@ impl Raft {
     ) -> (Raft, Ready) {
         let base = persistent.base;
         assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
-        // `Hello` is this node's handshake line. `since` stays zero unless the node has rejoined after losing its data.
+        // `Hello` is this node's handshake line. `since` is the entry that readmitted the node after it lost its data,
+        // or zero if there is none.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
         let mut raft = Raft {
@@ -317,6 +318,7 @@ impl Raft {
         let old_role = self.role();
         let old_state = std::mem::replace(&mut self.state, State::Follower { leader });
         if let State::Leader(leader) = old_state {
+            // The outcome of a pending write is unknown, because a later leader may still commit its entry.
             let refusal = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
             self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, refusal(index))));
             // A read has no effect, so its client can safely retry.

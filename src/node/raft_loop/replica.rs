@@ -1,8 +1,7 @@
 //! The state that the raft loop owns: the algorithm, the write-ahead log and the state machine.
 //!
 //! A *step* is one call of [`Raft::step`]. An `Event` is a line that the node prints, and a `Fact` is its content.
-//! `Fact::Disk` is a notice about storage or slow output. `node.log` prints the lines, while `raft.log()` is the
-//! replicated log.
+//! `node.log` prints the lines, while `raft.log()` is the replicated log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,6 +138,7 @@ impl Replica {
                 true => "standard output is read too slowly: consecutive entries share a line until it has caught up",
                 false => "standard output has caught up: each entry has its own line again",
             };
+            // `Fact::Disk` is used for notices about slow output as well as storage.
             self.report_before_step(Fact::Disk { text: text.to_string() });
         }
         if needs_ranges {
@@ -146,7 +146,8 @@ impl Replica {
         }
     }
 
-    /// Runs `write`, which blocks on the disk. If it is slow, other threads answer `status` requests with `status`.
+    /// Runs `write`, which blocks on the disk. If it is slow, other threads use the given `status` to answer status
+    /// requests.
     pub fn write<T>(&mut self, status: NodeStatus, write: impl FnOnce(&mut Wal) -> T) -> T {
         unpoisoned(self.node.current_sync.lock()).begin(self.node.clock.now(), status);
         let result = write(&mut self.wal);

@@ -33,6 +33,7 @@ impl Reply {
         match self {
             Reply::Answer(answer) => visit(answer),
             Reply::Page(lines) => lines.try_for_each(|line| visit(&line)),
+            // `Faulted` is the line `ok fault`, not an error.
             Reply::FaultAck(_) => visit(&Answer::Faulted),
         }
     }

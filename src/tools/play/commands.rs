@@ -13,14 +13,15 @@ impl VirtualCluster {
         // after each line.
         self.charge(STEP_COST + self.in_flight.len())?;
         match instruction {
-            // Comments, quiz questions, assertions and goals do not affect the cluster.
+            // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
             // `lab` creates the cluster.
             Instruction::Lab { size, pre_vote, bug } => {
                 *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
-            // `vote` sends a single vote request, and `play` replaces a node with a stub.
+            // The story command `vote` sends a single vote request, and the story command `play` replaces a node with a
+            // stub.
             Instruction::Vote(..) | Instruction::Play(..) => {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }

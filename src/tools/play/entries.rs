@@ -33,7 +33,7 @@ struct RequestedWrite {
     id: Option<EntryId>,
 }
 
-/// The result of [`Entries::seek`]: the entries that contain a given string.
+/// A query for the entries that contain a given string. [`Entries::seek`] builds it.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
     /// Their texts, for those entries that log lines show in full.
@@ -61,7 +61,7 @@ impl Entries {
                         self.assign_id(event.node, &span.opening, span.first);
                         self.assign_id(event.node, &span.closing, span.last);
                     }
-                    // Neither a leader's internal entries nor a follower's copies are new writes.
+                    // Neither a leader's entry that registers the nodes' disks nor a follower's copies are new writes.
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
             }
@@ -78,7 +78,7 @@ impl Entries {
         }
     }
 
-    /// Finds the entries that contain `string`.
+    /// Returns a query for the entries that contain `string`.
     pub fn seek(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
         for write in self.writes.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {

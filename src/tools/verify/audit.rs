@@ -28,8 +28,8 @@ struct ProcessState {
     last_line: SharedEvent,
     /// Whether lines are missing after `last_line`.
     has_gap: bool,
-    /// Whether the audit has seen all of the node's lines since it entered the current term on this disk. If so, an
-    /// event without a line did not happen.
+    /// Whether the audit has seen every line that the node has printed in its current term. If so, the absence of a
+    /// line proves that the action did not happen.
     is_term_complete: bool,
     /// The last entry of the replicated log.
     log_end: Option<EntryId>,
@@ -130,6 +130,7 @@ impl Audit {
             return Vec::new();
         }
         self.count_checks(line);
+        // `LineAgrees` requires that a line's event is possible in the role that the line shows.
         let role_violation = roles::check_role(line).map(|reason| violation(Property::LineAgrees, line, reason));
         let mut violations: Vec<Violation> = role_violation.into_iter().collect();
         violations.extend(self.advance_process(line));
@@ -156,6 +157,7 @@ impl Audit {
         }
         let restart_violations =
             by_disk.values().flat_map(|runs| runs.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
+        // Map each node to its only disk, or to `None` if it has had several.
         let mut sole_disks = SoleDisks::new();
         for (disk, processes) in &by_disk {
             sole_disks.entry(processes[0].last_line.node).and_modify(|sole| *sole = None).or_insert(Some(*disk));
@@ -182,6 +184,7 @@ impl Audit {
             self.end_process(line.node);
             let disk = disk.map(DiskKey::Named).or(prev_disk).unwrap_or_else(|| self.new_unnamed_disk());
             if self.exited_processes.contains_key(&disk) {
+                // `finish` will check that this restart lost no persistent state.
                 self.count_check(Property::KeptOnDisk);
             }
             let mut process = ProcessState {

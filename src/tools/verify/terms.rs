@@ -4,8 +4,8 @@
 //! the same index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a
 //! term's committed entries form a range.
 //!
-//! A `Fact` is the payload of a log line. A `Span` is the range of entries that a line shows: `opening` and `closing`
-//! are the texts of its first and last entry, and `sum` is the checksum of the log up to its last entry.
+//! A `Fact` is the payload of a log line. A `Span` is the range of entries that a line shows, and its `sum` is the
+//! checksum of the log up to its last entry.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -162,8 +162,8 @@ impl Terms {
         match last_text {
             EntryText::Noop => Some(chain(prev_checksum, *last, Content::Noop)),
             EntryText::Text(text) => Some(chain(prev_checksum, *last, Content::Text(text))),
-            // `Words` is the text of any other command, such as a key/value write. If it contains a Unicode escape, the
-            // checksum is unknown: the first release may have computed it over different characters.
+            // `Words` is the text of any other command, such as a key/value write. The checksum covers the quoted text,
+            // and the first release escaped fewer characters, so a Unicode escape makes the checksum ambiguous.
             EntryText::Words(command) if command.contains("\\u{") => None,
             EntryText::Words(command) => Some(chain(prev_checksum, *last, Content::Words(command))),
             EntryText::Long { .. } | EntryText::LongWrite { .. } => None,
@@ -188,6 +188,7 @@ impl Terms {
 
 /// Returns the text that `line` shows for `id`, which must be the first or last entry of the line's span.
 fn entry_text(line: &Event, id: EntryId) -> Option<&EntryText> {
+    // `opening` and `closing` are the texts of the span's first and last entry.
     match &line.fact {
         Fact::Append { span, .. } | Fact::Commit { span } if span.last == id => Some(&span.closing),
         Fact::Append { span, .. } | Fact::Commit { span } => Some(&span.opening),

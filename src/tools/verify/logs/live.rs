@@ -1,7 +1,7 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
-//! Each line ends with a mark: a checksum tag that encodes a process ID (`Life`) and a sequence number. A `Fact` is the
-//! payload of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on each property.
+//! Each line ends with a mark: a checksum tag that encodes a process ID and a sequence number. A `Fact` is the payload
+//! of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on each property.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,12 +31,14 @@ pub struct LiveJudge {
     clusters: Clusters,
     /// The current process of each node.
     running: BTreeMap<NodeId, RunningProcess>,
+    /// The processes that have exited, as (node, process ID).
     exited: BTreeSet<(NodeId, Life)>,
     needs_full_check: bool,
 }
 
 #[derive(Debug)]
 struct RunningProcess {
+    /// The process ID that the marks of its lines encode.
     life: Life,
     /// The process's index in [`Clusters`].
     process: usize,
