@@ -3,9 +3,6 @@
 //! Raft does not require this, because a restarted node learns the commit index from the leader. The node uses the
 //! saved entry to detect a diverged log or lost data, and to serve local reads (`raft/saved_commit.rs`).
 //!
-//! The entry is saved as a [`LogEnd`]: its id (`last`), and the log's checksum up to that entry (`sum`). The log may
-//! continue after it.
-//!
 //! The file is written after the log is synced, and is never synced itself. After a crash it may therefore lag behind
 //! the log, but is never ahead of it. Read and write errors are ignored.
 
@@ -27,7 +24,7 @@ const MAX_BYTES: u64 = 64;
 pub(super) struct CommitFile(Option<File>);
 
 impl CommitFile {
-    /// Opens or creates the file. Also returns the saved commit, if the file has a valid one.
+    /// Opens or creates the file. Also returns the end of the committed part of the log, if the file has a valid line.
     pub(super) fn open(dir: &Path) -> (CommitFile, Option<LogEnd>) {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(FILE_NAME));
         let saved = file.as_ref().ok().and_then(read);

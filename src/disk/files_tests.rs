@@ -1,8 +1,8 @@
 //! Tests of log rotation, and of writing, receiving and reading snapshots.
 //!
-//! `Wal::rotate` starts a new log file after the *base*, the last entry of the next snapshot. It returns a snapshot job
-//! ([`Sealed`]), whose `make` writes a temporary file. `Wal::publish` makes that file the current snapshot.
-//! `Wal::install` does the same for a complete snapshot from the leader ([`Stored`]).
+//! `Wal::rotate` starts a new log file after the *base*, the last entry of the next snapshot. It returns a job that
+//! writes this snapshot to a temporary file. `Wal::publish` makes that file the current snapshot, and `Wal::install`
+//! does the same for a snapshot from the leader.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -68,7 +68,7 @@ impl History {
         records
     }
 
-    /// Rotates the log, with the entry at `index` as the new base.
+    /// Rotates the log, with the entry at `index` as the new base. Returns the job whose `make` writes the snapshot.
     pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
         wal.rotate(&self.opening(index), self.store(index))
     }
@@ -108,7 +108,7 @@ impl History {
 }
 
 impl Published {
-    /// Returns the published snapshot. Panics if it was outdated.
+    /// Returns the snapshot if it became the current one (`InPlace`). Panics if it was outdated.
     pub(super) fn unwrap(self) -> Arc<SnapshotFile> {
         match self {
             Published::InPlace(file) => file,
@@ -151,6 +151,7 @@ pub(super) fn wait_for_files(dir: &Path, expected: &[&str]) {
     }
 }
 
+/// Splits a snapshot's text into chunks for a `Receiver` to store.
 pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<StoreChunk> {
     let mut chunks = Vec::new();
     let mut start = 0;
@@ -162,7 +163,7 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<St
     chunks
 }
 
-/// Passes a whole snapshot to `receiver` in small chunks, and returns the verified result.
+/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file.
 pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> Stored {
     for chunk in chunks(meta, &text, 50) {
         match receiver.store(&chunk).unwrap() {

@@ -1,7 +1,7 @@
 //! Tests for formatting and parsing log lines.
 //!
 //! A `Fact` is the payload of a log line, and its `topic` is the event type, such as VOTE. A `Span` is a range of
-//! entries as a line shows it. `cases(n)` is the number of random test cases: `n`, times the variable `CASES` if set.
+//! entries as a line shows it.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -140,7 +140,7 @@ fn random_command(random: &mut Random) -> Command {
     };
     let count = if random.one_in(4) { 60 } else { 1 + random.below(4) };
     let values = (0..count).map(|_| text(random).into()).collect();
-    // `plain: false` selects the current string quoting, not that of the first release.
+    // `plain` would select the legacy string quoting.
     let write = KeyWrite { kind, key: format!("k{}", text(random)).into(), values, plain: false };
     Command::Write { session: None, write: write.into() }
 }

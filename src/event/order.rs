@@ -29,7 +29,7 @@ pub enum Cause {
     Granted { pre: bool, by: NodeId, to: NodeId, term: Term },
     /// A denied vote or pre-vote.
     Denied { by: NodeId, to: NodeId },
-    /// The node has received a vote for this term. The `bool` is true for a pre-vote.
+    /// The node has received a vote in its election for this term. The `bool` is true for a pre-vote.
     Elects(NodeId, Term, bool),
     /// This leader has sent a heartbeat.
     Beat(NodeId),
@@ -185,7 +185,7 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
     let mut is_blocked = vec![false; streams.len()];
     while let Some(Reverse((_, first_id, position))) = heads.pop() {
-        // A stack of lines. Each line waits for a cause in the stream of the line above it.
+        // The blocked lines. Each waits for a cause in the stream of the next item on the stack.
         let mut stack = vec![(first_id, position)];
         while let Some((mut stream_id, position)) = stack.pop() {
             is_blocked[stream_id] = false;
@@ -254,6 +254,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         let mut at = Duration::ZERO;
         let (mut latest, mut correction) = (at, at);
         let time = |event: &&Event| {
+            // Add whole days, so that the time keeps growing after midnight.
             at = on_its_day(event.at, at, matches!(event.fact, Fact::Start { .. }));
             // If the clock was set back, shift the following times so that they never decrease.
             latest = latest.max(at + correction);
@@ -263,6 +264,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         Stream { lines, times: lines.iter().map(time).collect(), merged_count: 0, clock_offset: 0 }
     };
     let mut streams: Vec<Stream> = streams.iter().map(stream).collect();
+    // Streams may start on different days.
     let days = days_later(streams.iter().map(|stream| span(stream.times.iter().copied())));
     for (stream, days) in streams.iter_mut().zip(days) {
         stream.clock_offset = -millis(&(DAY * days));

@@ -47,7 +47,7 @@ fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
     let v6 = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let is_address = v6.map_or(name.parse::<Ipv4Addr>().is_ok(), |name| name.parse::<Ipv6Addr>().is_ok());
     let is_known = || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|host| host.eq_ignore_ascii_case(name));
-    // Host is optional in HTTP/1.0, which no browser uses.
+    // Host is optional in HTTP/1.0 (`head.old`), which no browser uses.
     (head.old && head.host.is_empty())
         || (port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit()) && (is_address || is_known()))
 }

@@ -1,7 +1,7 @@
 //! Leader election (§5.2, §5.4.1): the RequestVote RPC, and the rules for terms, followers and candidates.
 //!
-//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. Its state is in `state.rs`, and
-//! `self.config.rules` are the conditions in `rules.rs`. "Extension" marks what is not in the paper.
+//! The functions follow Figure 2 of the Raft paper, and quote from it. The figure's variables are in `state.rs`, and
+//! its conditions (`self.config.rules`) are in `rules.rs`. "Extension" marks what is not in the paper.
 //!
 //! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
 //! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
@@ -42,7 +42,7 @@ impl Raft {
         self.send(candidate, Body::RequestVoteReply { granted });
     }
 
-    /// The election restriction (§5.4.1).
+    /// The election restriction (§5.4.1). `ShorterLog` means that the candidate's log is less up-to-date.
     pub(super) fn check_up_to_date(&self, candidate: EntryId) -> Result<(), Reason> {
         let mine = self.log.last();
         match self.config.rules.up_to_date(candidate, mine) {
@@ -117,7 +117,7 @@ impl Raft {
         self.report(Fact::VotedForItself { votes: 1, size: self.config.size });
         // "Reset election timer."
         self.reset_election_timer();
-        // "Send RequestVote RPCs to all other servers."
+        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id, for the extension below.
         self.request_votes(term + 1, |last, disk| Body::RequestVote { last, voter: disk });
         // In a cluster of one node, its own vote is a majority.
         self.become_leader_if_elected();
@@ -184,9 +184,9 @@ impl Raft {
         // Extensions (`pre_vote.rs`, `divergence.rs`).
         self.arm_check_quorum(self.config.election_timeout.0);
         self.clear_divergence();
-        // Extension (`trust.rs`): the leader records the nodes' disk ids in its first entry, if they are not in the log
-        // yet. Otherwise that entry is a no-op. Committing it commits all earlier entries (§5.4.2, §8), so the first
-        // heartbeat carries it, and is not empty.
+        // The leader's first entry is a no-op, sent with the first heartbeat. Committing that entry also commits all
+        // earlier ones (§5.4.2, §8).
+        // Extension (`trust.rs`): the entry instead registers the nodes' disk ids, if any are not in the log yet.
         let command = self.disks_to_register().unwrap_or(Command::Noop);
         self.append_internal_entry(command, Source::OpensTerm);
     }

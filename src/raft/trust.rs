@@ -28,8 +28,7 @@ impl Raft {
     }
 
     /// Returns the disk with which `peer` was last trusted, or `None` if it has not connected with a trusted disk yet.
-    /// This node's replies are meant for that process. If the peer has restarted with another disk, it must not receive
-    /// them.
+    /// Replies to `peer` must be sent only while it has this disk, and not after it has restarted with another one.
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.trust.last_trusted_disk_of(peer)
     }
@@ -56,6 +55,7 @@ impl Raft {
 
     /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
+        // The new hello replaces any earlier distrust between the two nodes.
         self.trust.forget_distrust(hello.node);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);

@@ -1,7 +1,6 @@
 //! Tests of the snapshot format: round trips, and the rejection of damaged or impossible snapshots.
 //!
-//! A *session* numbers a client's requests, so that the store can recognize retries. In its id, `born` is a log index
-//! that precedes the session's first request. A *disk* id identifies a node's data directory.
+//! A *session* numbers a client's requests, so that the store can recognize retries.
 
 use std::collections::BTreeMap;
 use std::io::BufReader;
@@ -52,10 +51,11 @@ fn append(session: Option<Session>, text: &str) -> Command {
 
 fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
     let values = values.iter().map(|value| (*value).into()).collect();
+    // `plain` would select the legacy string quoting.
     Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
 }
 
-/// Returns the first command of a log, which sets the cluster id and the disk id of node 1.
+/// Returns the first command of a log. `Names` registers the cluster id and the id of node 1's data directory (disk).
 fn register_disk(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
     Command::Names(Names { cluster: Some(ClusterId(disk)), disks }.into())
@@ -63,6 +63,7 @@ fn register_disk(disk: u64) -> Command {
 
 /// Returns the history behind the example in the module documentation.
 fn example() -> History {
+    // `born` is a log index before the session's first request.
     let client = ClientId { born: 1, nonce: 0x00c0_ffee_00c0_ffee };
     let session = |seq| Some(Session { client, seq });
     let dog = write_command(session(2), WriteKind::Append, "a", &["dog"]);
@@ -203,7 +204,7 @@ fn restored_store_behaves_like_the_original() {
     assert!(counts.iter().all(|count| *count > cases(1)), "some kinds of result are too rare: {counts:?}");
 }
 
-/// Exceeds both the session limit and the number of cached results per session.
+/// Exceeds the limits on sessions (`MAX_SESSIONS`) and on cached results per session (`SESSION_ANSWERS`).
 #[test]
 fn evicted_sessions_stay_evicted() {
     let mut history = History::default();

@@ -1,4 +1,4 @@
-//! The *lab's log*: the list of the strings that clients have appended. It is append-only and cheap to clone.
+//! The list of the strings that clients have appended, as `client log` prints it. It is append-only and cheap to clone.
 //!
 //! It is part of the state machine, and distinct from the Raft log. A *position* counts strings, while an *index*
 //! counts Raft entries. One entry can add no string, one, or several.
@@ -13,7 +13,7 @@ const CHUNK_LEN: usize = 1024;
 /// A string, and the id of the entry that added it.
 type Item = (EntryId, Arc<str>);
 
-/// The strings of the lab's log, in entry order.
+/// The appended strings, in entry order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogStrings {
     /// Every chunk but the last is full, and none is empty.

@@ -1,8 +1,7 @@
 //! A strict tokenizer for one line. Tokens are separated by exactly one space, numbers must be in canonical form, and
 //! no input is skipped.
 //!
-//! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word, and
-//! its constant `LIKE` describes the expected format.
+//! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -193,7 +192,7 @@ impl<'a> Tokens<'a> {
         self.peek() == word && self.literal(word).is_ok()
     }
 
-    /// Consumes and parses `name=value`. `name` includes the `=`.
+    /// Consumes and parses `name=value`. `name` includes the `=`. Errors describe the expected format with `T::LIKE`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
         let Some(value) = self.peek().strip_prefix(name) else {
             return Err(self.error(format_args!("expected {name}, found {}", shorten(self.peek_or_rest()))));

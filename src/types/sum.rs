@@ -10,7 +10,7 @@ pub enum Content<'a> {
     Noop,
     /// The string of a [`Command::Append`].
     Text(&'a str),
-    /// Any other command, as [`Command::words`] formats it. A write from the first release keeps its old quoting.
+    /// Any other command, formatted as text, such as `put "a" "cat"` (see [`Command::words`]).
     Words(&'a str),
 }
 
@@ -39,6 +39,7 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
         Command::Append { text, .. } => chain(sum, entry.id, Content::Text(text)),
         Command::Write { write, .. } => {
             let mut text = format!("{} ", write.kind.name());
+            // This uses the quoting with which the entry was first written, so that the checksum never changes.
             write.push_strings(&mut text);
             chain(sum, entry.id, Content::Words(&text))
         }

@@ -63,6 +63,7 @@ impl<'a> Client<'a> {
             Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(LineError::Io(error)) if !is_transient(&error) => return Err(error),
             Err(LineError::Io(_)) => format!("timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs()),
+            // The stream ended in the middle of a line.
             Err(error @ LineError::Cut) => error.to_string(),
             Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
         };

@@ -30,8 +30,8 @@ impl Job {
     }
 }
 
-/// Starts the thread `snapshots`, and returns its job queue. The thread stores a leader's chunks with `chunk_writer`,
-/// and sends its results to `inbox` as [`Incoming::Snapshot`].
+/// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk. The
+/// thread sends its results to `inbox` as [`Incoming::Snapshot`].
 pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(SNAPSHOT_JOBS, SNAPSHOT_JOB_BYTES, Job::weight));
     let worker_jobs = jobs.clone();

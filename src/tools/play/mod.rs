@@ -96,7 +96,7 @@ pub struct Line<C = Claim> {
 #[derive(Debug, Default)]
 pub struct PlayedStory {
     pub lines: Vec<RunLine>,
-    /// Every message that was still in flight after some line of the story.
+    /// The messages that stayed in flight after the story line that sent them.
     pub messages: Vec<InFlight>,
     /// The user's progress towards the goals, if the story has any.
     pub score: Option<Score>,

@@ -3,9 +3,6 @@
 //! Replacing the data requires a restart of the nodes, which closes the connection. On each new connection the reader
 //! therefore rereads the last entry that it returned, and compares its id and text. If the new log has the same entry
 //! and differs only before it, the replacement goes unnoticed.
-//!
-//! A [`Question`] is the request for one page. An [`Answer`] is one line of a reply, and [`Heard`] is the result of
-//! handling it.
 
 use std::sync::Arc;
 
@@ -23,7 +20,7 @@ pub struct LogReader {
     last: Option<(EntryId, Arc<str>)>,
     /// The index at which the next page starts, or `None` until the connected node has confirmed `last`.
     next: Option<Index>,
-    /// The page request in flight.
+    /// The page request in flight, which also collects the lines of its reply.
     request: Option<Question>,
 }
 
@@ -73,6 +70,7 @@ impl Exchange for LogReader {
         self.request.get_or_insert_with(|| Question::page(Request::Log { from, local: self.local })).unsent()
     }
 
+    /// Handles one line of the reply.
     fn heard(&mut self, answer: Answer) -> Heard<Read> {
         let Some(request) = &mut self.request else { return Heard::Unexpected(answer) };
         request.heard(answer).and_then(|page| {
