@@ -225,6 +225,7 @@ pub fn begins(bytes: &[u8]) -> bool {
 /// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    // `old` is true for HTTP/1.0.
     let (method, target, old) = parse_request_line(lines.next().unwrap_or_default())?;
     let mut fields = Vec::new();
     for line in lines.take_while(|line| !line.is_empty()) {

@@ -327,6 +327,7 @@ impl<C> Endpoints<C> {
 
     /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
+        // A node at its connection limit (`Crowded`) fails the probe, but is up.
         let is_full = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|err| err.why == Why::Crowded);
         let down = self.all[..self.listed_count].iter().filter(|endpoint| endpoint.has_failed() && !is_full(endpoint));
         self.size.saturating_sub(down.count() as u64) > self.size / 2
