@@ -74,14 +74,14 @@ impl Mark {
     /// Returns the offset just after the first mark in `text`, ignoring `#` in quoted strings. Used to split lines that
     /// have lost the newlines between them.
     pub fn end(text: &[u8]) -> Option<usize> {
-        let mut scanner = Strings::default();
+        let mut quote_scanner = Strings::default();
         let mark_end = |at: usize| {
             let digits = text[at + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
             let end = at + 1 + digits + LETTER_COUNT as usize;
             let mark = str::from_utf8(text.get(at..end)?).ok()?;
             Mark::split(mark).map(|_| end)
         };
-        (0..text.len()).filter(|at| !scanner.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
+        (0..text.len()).filter(|at| !quote_scanner.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
     }
 
     /// Returns the line without its mark.
@@ -148,8 +148,8 @@ fn push_collapsed(out: &mut Vec<u8>, text: &str) {
 /// Splits `text` around its first quoted string, and returns (before, string, after).
 fn split_at_string(text: &str) -> (&str, &str, &str) {
     let Some(start) = text.find('"') else { return (text, "", "") };
-    let mut scanner = Strings::default();
-    match text.bytes().skip(start).position(|byte| !scanner.step(byte)) {
+    let mut quote_scanner = Strings::default();
+    match text.bytes().skip(start).position(|byte| !quote_scanner.step(byte)) {
         Some(len) => (&text[..start], &text[start..=start + len], &text[start + len + 1..]),
         None => (text, "", ""),
     }

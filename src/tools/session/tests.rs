@@ -183,7 +183,7 @@ fn a_slow_probe_does_not_delay_the_next_one() {
 }
 
 #[test]
-fn the_syncs_for_other_clients_do_not_hide_a_broken_connection() {
+fn a_broken_connection_is_replaced_despite_short_disk_syncs() {
     let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
     let Node::Up { syncing, .. } = &mut client.nodes[0] else { unreachable!() };
@@ -208,7 +208,7 @@ fn a_redirect_is_followed_at_once() {
 }
 
 #[test]
-fn a_slow_follower_is_left_for_another_one() {
+fn the_client_switches_from_a_slow_follower_to_another() {
     let mut client =
         Client::new("a:2,a:3", Whom::Leader, read(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
     assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
@@ -253,7 +253,7 @@ fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
 }
 
 #[test]
-fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
+fn a_local_read_switches_from_a_slow_or_frozen_node_unless_all_are_slow() {
     for (second, third, expected) in [
         (slow(node(2, 3, 1)), node(3, 3, 1), sent_to("a:3", 500)),
         (Node::Frozen, node(3, 3, 1), sent_to("a:3", 500)),
@@ -267,7 +267,7 @@ fn a_stale_read_leaves_a_slow_or_frozen_node_unless_all_are_slow() {
 }
 
 #[test]
-fn a_stale_read_asks_nodes_that_are_not_ready_in_turn() {
+fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
     let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
     for address in ["a:1", "a:3", "a:1", "a:3"] {
         assert_eq!(client.run_until_sent().0.as_deref(), Some(address));
