@@ -431,7 +431,7 @@ fn short_lived_connections_are_never_rejected() {
 }
 
 #[test]
-fn http_10_supports_keep_alive_on_request() {
+fn http_1_0_keep_alive_is_opt_in() {
     let response = send_request(&server(), "GET /1 HTTP/1.0\r\n\r\nGET /2 HTTP/1.0\r\n\r\n");
     assert_eq!((statuses(&response), response.contains("Connection: close")), (vec!["200"], true), "{response}");
     let keep_alive = "GET /1 HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n";

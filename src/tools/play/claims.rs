@@ -157,7 +157,7 @@ impl Claim {
                 REQUESTS.iter().flat_map(|request| REPLIES.map(|reply| format!("{request} values {reply}"))).collect()
             }
             // Without a topic, only the columns can match. `LEADER t1` is invalid: the term comes before the role.
-            false if kinds.iter().all(|kind| is_column(kind)) => vec![format!("{COLUMNS} values")],
+            false if kinds.iter().all(|kind| fits_any_topic(kind)) => vec![format!("{COLUMNS} values")],
             false => LINE_FORMATS.iter().map(|format| format!("{COLUMNS} {format}")).collect(),
         };
         if formats.iter().any(|format| matches_format(format, &kinds, is_client)) {
@@ -216,7 +216,7 @@ impl Claim {
             Subject::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
             Subject::AnyNode | Subject::Client | Subject::Run(_) => vec![None],
         };
-        let queries: Vec<Sought> = self.words.iter().map(|word| word.query(entries)).collect();
+        let entry_sets: Vec<Sought> = self.words.iter().map(|word| word.matching_entries(entries)).collect();
         // Maps a line to the node that printed it, in the form that `missing` uses. Returns `None` if the claim does
         // not apply to the line.
         let source_of = |event: Option<&Event>| match (&self.subject, event) {
@@ -224,8 +224,8 @@ impl Claim {
             (Subject::Nodes(nodes), Some(event)) if nodes.contains(&event.node) => Some(Some(event.node)),
             _ => None,
         };
-        let words = || self.words.iter().zip(&queries);
-        let kinds: Vec<&str> = self.words.iter().map(Word::kind).filter(|kind| !is_column(kind)).collect();
+        let words = || self.words.iter().zip(&entry_sets);
+        let kinds: Vec<&str> = self.words.iter().map(Word::kind).filter(|kind| !fits_any_topic(kind)).collect();
         let mut evidence = Vec::new();
         for (index, event, text) in run.clone() {
             let Some(source) = source_of(event) else { continue };
@@ -263,7 +263,7 @@ fn topic_can_match(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
 }
 
 /// Returns true for words that do not narrow down the topic: a node, a term, a role column, a string or an entry id.
-fn is_column(kind: &str) -> bool {
+fn fits_any_topic(kind: &str) -> bool {
     ["node_1", "t1", "LEADER", "text", "entry"].contains(&kind)
 }
 
@@ -275,7 +275,7 @@ fn is_topic(word: &str) -> bool {
 /// Returns a closure that matches the words of a claim against a line, one per call and in order.
 fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) -> impl FnMut((&Word, &Sought)) -> bool {
     let (mut rest, mut in_columns) = (words(text), true);
-    move |(word, query)| {
+    move |(word, entry_set)| {
         let mut consume = |word: &str| {
             let mut after = rest.clone();
             let found = after.any(|other| other.trim_end_matches([':', ',']) == word);
@@ -288,7 +288,7 @@ fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) ->
         in_columns &= word.kind() == "node_1";
         match (word, event) {
             (Word::Entry(id), Some(event)) => entries.is_about(event, *id),
-            (Word::Text(_), Some(event)) => entries.has(event, query),
+            (Word::Text(_), Some(event)) => entries.has(event, entry_set),
             // A term at the start or after the node matches the TERM column. A later one matches the line's message.
             (Word::Term(term), Some(event)) if is_term_column => event.term == *term,
             (Word::Entry(id), None) => consume(&id.to_string()),
@@ -338,7 +338,7 @@ impl Word {
     }
 
     /// Returns the entries that contain this string. The result is empty for any other kind of word.
-    fn query<'a>(&self, entries: &'a Entries) -> Sought<'a> {
+    fn matching_entries<'a>(&self, entries: &'a Entries) -> Sought<'a> {
         if let Word::Text(text) = self { entries.seek(text) } else { Sought::default() }
     }
 

@@ -54,12 +54,11 @@ impl VirtualNode {
         }
     }
 
-    /// Writes a batch of records to the disk. If `installs` is set, also saves the received snapshot that it
-    /// identifies.
+    /// Writes a batch of records to the disk. Also saves the received snapshot `to_install`, if any.
     ///
     /// A batch that starts with [`Record::Base`] starts a new log file. Such a batch repeats all records that are still
     /// needed, so the older records are dropped.
-    pub fn write(&mut self, records: Vec<Record>, installs: Option<SnapshotMeta>) -> Result<(), String> {
+    pub fn write(&mut self, records: Vec<Record>, to_install: Option<SnapshotMeta>) -> Result<(), String> {
         let id = self.config.id;
         if matches!(records.first(), Some(Record::Base { .. })) {
             self.synced = Persistent::default();
@@ -67,7 +66,7 @@ impl VirtualNode {
         for record in records {
             self.synced.apply(record).map_err(|error| format!("{id} wrote a record that cannot follow: {error}"))?;
         }
-        if let Some(meta) = installs {
+        if let Some(meta) = to_install {
             let verified = self.verified_snapshot.as_ref().filter(|verified| verified.snapshot.meta == meta);
             self.snapshot = Some(verified.ok_or_else(|| format!("{id} installs what has not come"))?.snapshot.clone());
         }
