@@ -54,7 +54,7 @@ pub struct Raft {
     pub(super) last_contact: Duration,
     /// The highest commit index received from a leader.
     pub(super) leader_commit: Index,
-    pub(super) output: LogOutput,
+    pub(super) output: ReportState,
 
     // Snapshots (§7).
     /// The snapshot that replaces the log up to its base.
@@ -75,7 +75,7 @@ pub struct Raft {
 
 /// State that only the printed lines need (`report.rs`). No decision depends on it.
 #[derive(Clone, Debug, Default)]
-pub struct LogOutput {
+pub struct ReportState {
     /// The first client entry of this step that has no APPEND line yet.
     pub first_unlogged_append: Option<Index>,
     /// The last entry that has a COMMIT line.
@@ -230,7 +230,7 @@ impl Raft {
             commit_index: base.index,
             leader_commit: base.index,
             last_applied: base.index,
-            output: LogOutput { logged_commit: base.index, ..LogOutput::default() },
+            output: ReportState { logged_commit: base.index, ..ReportState::default() },
             snapshot,
             incoming_snapshot: None,
             discarded_snapshot: None,
