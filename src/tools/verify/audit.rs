@@ -28,8 +28,8 @@ struct ProcessState {
     last_line: SharedEvent,
     /// Whether lines are missing after `last_line`.
     has_gap: bool,
-    /// Whether the audit has seen every line that the node has printed in its current term. If so, the absence of a
-    /// line proves that the action did not happen.
+    /// Whether the audit has seen every line that the node has printed in its current term while using this disk. If
+    /// so, the absence of a line proves that the action did not happen.
     is_term_complete: bool,
     /// The last entry of the replicated log.
     log_end: Option<EntryId>,
