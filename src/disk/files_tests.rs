@@ -186,12 +186,12 @@ fn rotate_and_publish_snapshot() {
     assert_eq!(wal.log_bytes(), wal1_len + wal2_len, "no snapshot covers the first file yet");
     history.append(&mut wal, &[entry(8, 3, "eight")]);
 
-    let made = job.make().unwrap();
+    let temp_file = job.make().unwrap();
     let (meta, text) = history.snapshot(5);
-    assert_eq!(made.meta(), meta);
+    assert_eq!(temp_file.meta(), meta);
     assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2", "snapshot.2.tmp"]));
     history.append(&mut wal, &[entry(9, 3, "nine")]);
-    let file = wal.publish(made).unwrap().unwrap();
+    let file = wal.publish(temp_file).unwrap().unwrap();
     assert_eq!(file.meta(), meta);
     assert_eq!(wal.log_bytes(), read_trimmed(&wal.active.path).len() as u64);
     wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
@@ -234,10 +234,10 @@ fn publish_returns_an_outdated_snapshot() {
     wal.install(&history.opening(8), stored).unwrap();
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
-    let made = job.make().unwrap();
-    assert_eq!(made.meta().last.index, 3);
+    let temp_file = job.make().unwrap();
+    assert_eq!(temp_file.meta().last.index, 3);
     // The caller gets the outdated snapshot back, so that it can delete it on a background thread.
-    let Published::Outdated(outdated) = wal.publish(made).unwrap() else { panic!("expected Outdated") };
+    let Published::Outdated(outdated) = wal.publish(temp_file).unwrap() else { panic!("expected Outdated") };
     assert_eq!(names(&dir.0), name_set(&["wal.3", "snapshot.3", "snapshot.2.tmp"]));
     drop(outdated);
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
@@ -345,8 +345,8 @@ fn any_failure_closes_the_log_permanently() {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening(7), stored).unwrap_err()
         } else {
-            let made = history.rotate(&mut wal, 5).unwrap().make().unwrap();
-            wal.publish(made).unwrap_err()
+            let temp_file = history.rotate(&mut wal, 5).unwrap().make().unwrap();
+            wal.publish(temp_file).unwrap_err()
         };
         assert!(error.to_string().contains(".tmp: cannot rename it to"), "{error}");
         assert!(wal.append(&[entry(8, 3, "x")]).unwrap_err().to_string().contains("the log is closed"));

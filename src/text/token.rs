@@ -138,24 +138,24 @@ impl<'a> Tokens<'a> {
     }
 
     /// Returns the rest of the line after the separating space, or `None` if that space is missing.
-    fn next_token(&self) -> Option<&'a str> {
+    fn remaining(&self) -> Option<&'a str> {
         if self.at_start { Some(self.rest) } else { self.rest.strip_prefix(' ') }
     }
 
     /// Returns the next word without consuming it, or an empty string at the end of the line.
     pub fn peek(&self) -> &'a str {
-        let rest = self.next_token().unwrap_or("");
+        let rest = self.remaining().unwrap_or("");
         &rest[..word_len(rest)]
     }
 
     /// Returns whether the next token starts with `prefix`. Does not scan the whole token, which may be a long string.
     pub fn begins(&self, prefix: &str) -> bool {
-        self.next_token().is_some_and(|rest| rest.starts_with(prefix))
+        self.remaining().is_some_and(|rest| rest.starts_with(prefix))
     }
 
     /// Consumes a non-empty word, up to the next space or the end of the line. `name` describes it in errors.
     pub fn word(&mut self, name: &str) -> Result<&'a str, TextError> {
-        let rest = self.next_token().unwrap_or("");
+        let rest = self.remaining().unwrap_or("");
         let len = word_len(rest);
         if len == 0 {
             return Err(self.wanted(name, self.rest));
@@ -197,7 +197,7 @@ impl<'a> Tokens<'a> {
         let Some(value) = self.peek().strip_prefix(name) else {
             return Err(self.error(format_args!("expected {name}, found {}", shorten(self.peek_or_rest()))));
         };
-        let rest = self.next_token().unwrap_or("");
+        let rest = self.remaining().unwrap_or("");
         self.at_start = false;
         self.rest = &rest[name.len() + value.len()..];
         T::read(value).ok_or_else(|| self.expected(name, T::LIKE, value))
@@ -225,7 +225,7 @@ impl<'a> Tokens<'a> {
 
     /// Consumes a quoted string, which may be empty.
     pub fn string(&mut self, name: &str) -> Result<Cow<'a, str>, TextError> {
-        let rest = match self.next_token() {
+        let rest = match self.remaining() {
             Some(rest) if rest.starts_with('"') => rest,
             _ => return Err(self.expected(name, "a quoted string", self.peek_or_rest())),
         };

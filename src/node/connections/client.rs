@@ -96,7 +96,7 @@ impl<'a> Client<'a> {
                 self.conn.node.inbox.push(Incoming::Request { request, reply });
                 Ok(())
             }
-            Ok(Request::Watch { past, marks }) => self.watch(past, marks),
+            Ok(Request::Watch { past: with_history, marks }) => self.watch(with_history, marks),
             Ok(query) => self.call_and_reply(query),
             Err(error) => self.reject(Answer::refusing(line, &error)),
         }
