@@ -34,11 +34,12 @@ fn open_node(dir: &TempDir, node: u64) -> Opened {
     open(&dir.0, NodeId(node), 3).unwrap_or_else(|error| panic!("node {node}: {error}"))
 }
 
-/// Data directories written by the release at commit 98df1f8, which uses format 1. The special cases are:
+/// Data directories written by the old release (Git commit 98df1f8), which uses format 1. The special cases are:
 ///
-/// - `tried`: the later commit 4624594 upgraded the files, and then refused to start. They already have format 2.
+/// - `tried`: already in format 2. Version 0.1.0 upgraded the files, and then refused to start.
 /// - `sealed`: the log was rotated, but no snapshot covers the end of `wal.1` yet.
-/// - `marked`: commit 4624594 created the directory, before the older release used it.
+/// - `marked`: format 1 data beside a `format` file that says 2. Version 0.1.0 created the directory, and then the old
+///   release wrote to it.
 /// - `other-snapshots`: each node's snapshot ends at a different entry.
 const FIXTURES: [&str; 9] =
     ["plain", "snapshots", "lost-disk", "letters", "letters-snapshots", "tried", "sealed", "marked", "other-snapshots"];

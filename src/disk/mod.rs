@@ -10,10 +10,10 @@
 //! - `committed`: the last entry known to be committed, saved for the next startup (`committed.rs`).
 //! - `lock`: locked while the node runs. Its contents are unused.
 //!
-//! Every WAL file starts with a header that holds the node's id and the directory's random *disk id*. In every file but
-//! the first, an *opening batch* follows. It holds the *base* (the last entry of the file's snapshot), the term and
-//! vote, the disk id that each node is expected to have, and all entries after the base. A WAL file and its snapshot
-//! are therefore independent of all older files.
+//! Every WAL file starts with a header ([`Owner`]) that holds the node's id and the directory's random *disk id*. In
+//! each `wal.N` but the first, an *opening batch* follows. It holds the *base* (the last entry in `snapshot.N`), the
+//! term and vote, the disk id that each node is expected to have, and all entries after the base. `wal.N` and
+//! `snapshot.N` are therefore independent of all older files.
 //!
 //! # Log compaction
 //!

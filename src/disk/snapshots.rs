@@ -295,7 +295,7 @@ impl Receiver {
         Receiver { dir: dir.to_owned(), transfer_count: 0, transfer: None }
     }
 
-    /// Appends a chunk to the snapshot. After the last chunk, syncs and verifies the file.
+    /// Appends a received chunk to the snapshot file. After the last chunk, syncs and verifies the file.
     ///
     /// # Errors
     /// Fails on any I/O error other than a full disk. The node must then exit.

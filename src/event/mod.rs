@@ -7,6 +7,7 @@
 pub(crate) mod line;
 pub mod mark;
 pub mod order;
+// An unused rate limiter for log lines, kept for compatibility.
 #[doc(hidden)]
 pub mod pace;
 pub mod paint;
@@ -35,7 +36,7 @@ pub struct Event {
     pub node: NodeId,
     pub term: Term,
     pub role: Role,
-    /// What happened.
+    /// The event's type and details.
     pub fact: Fact,
 }
 
@@ -44,7 +45,7 @@ pub struct Event {
 pub enum Source {
     /// The leader's own no-op entry at the start of its term.
     OpensTerm,
-    /// An entry with which the leader registers the disk of a node that connected during the leader's term.
+    /// The leader's entry that registers the disk of a node that connected during its term.
     NamesDisks,
     Client,
     Leader(NodeId),
@@ -91,11 +92,11 @@ pub enum Fact {
     VotedForItself { votes: usize, size: u64 },
     /// VOTE `granted to node_1`; pre-vote: `pre-vote granted to node_1 for t1`
     Granted { pre: bool, to: NodeId, term: Term },
-    /// VOTE `denied to node_1: already voted for node_3`; `pre-vote denied to node_1: …`
+    /// VOTE, at the voter: `denied to node_1: already voted for node_3`; `pre-vote denied to node_1: …`
     Denied { pre: bool, to: NodeId, why: Reason },
     /// VOTE `received from node_2: 2 of 3`; `pre-vote received from node_2: 2 of 3`
     Received { pre: bool, from: NodeId, votes: usize, size: u64 },
-    /// VOTE `refused by node_2: 1 of 3 so far`; `pre-vote refused by node_2: 1 of 3 so far`
+    /// VOTE, at the candidate: `refused by node_2: 1 of 3 so far`; `pre-vote refused by node_2: 1 of 3 so far`
     Refused { pre: bool, by: NodeId, votes: usize, size: u64 },
     /// VOTE `pre-vote asked again: no majority for 1.204 s` (the node starts another round of pre-votes)
     AskedAgain { why: Reason },

@@ -1,7 +1,6 @@
 //! Log compaction (§7): decides when to take a snapshot, and discards the entries that it covers.
 //!
-//! The log's *base* is the last entry that the snapshot covers. A field or method `sum` is the running checksum of the
-//! log up to an entry. A `Fact` is the content of a line that the node prints.
+//! The log's *base* is the last entry that the snapshot covers.
 
 use super::state::{Raft, State};
 use crate::event::Fact;
@@ -24,7 +23,8 @@ impl Raft {
         records
     }
 
-    /// If the log is long enough for a snapshot, returns the last index that the snapshot should cover.
+    /// If the log is long enough for a snapshot, returns the last index that the snapshot should cover. `files` holds
+    /// the log's growth on disk and its size limit.
     pub fn snapshot_due(&self, files: &LogFiles) -> Option<Index> {
         let (base, last) = (self.log.base().index, self.log.last().index);
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);

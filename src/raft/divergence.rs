@@ -7,7 +7,7 @@
 //!
 //! A follower therefore compares contents before it acknowledges entries. Each AppendEntries carries the checksum
 //! (`sum`) of the leader's log up to `prev`, the entry at prevLogIndex. If the follower has compacted that part of its
-//! log, it asks the leader to continue at the last entry of the follower's snapshot, its log's *base*. A follower that
+//! log, it asks the leader to continue at the follower's *base*, the last entry in its snapshot. A follower that
 //! detects a divergence keeps its log, prints one ERROR line, and accepts no entries.
 
 use super::ready::AppendEntries;
@@ -34,6 +34,7 @@ impl Raft {
         }
         self.skip_compacted_entries(&mut request);
         let prev = request.prev;
+        // Figure 2's consistency check: this log must contain `prev`.
         let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
         if !prev_matches && prev.index > self.known_committed() {
             // An ordinary inconsistency among uncommitted entries. Step 2 of Figure 2's AppendEntries rejects it.
@@ -60,6 +61,7 @@ impl Raft {
     /// Rejects a request whose `prev` is inside this node's snapshot, and asks the leader to continue after the
     /// snapshot. The checksum is known only for the snapshot's last entry, so earlier entries cannot be compared.
     pub(super) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
+        // `Lacks` holds the next index that the leader should send.
         let conflict = Conflict::Lacks(self.log.base().index + 1);
         self.send(leader, Body::Rejected { prev, conflict, round });
     }
@@ -132,7 +134,8 @@ impl Raft {
                  entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
             ));
         }
-        // A refusal that contains the id of the leader's current data directory (`disk`) means "conflicting log".
+        // `Refused` normally tells a node that it has the wrong disk id. With the leader's own disk id, it means
+        // "conflicting log".
         if self.config.rules.compares_contents()
             && let Some(disk) = self.last_trusted_disk_of(leader)
         {

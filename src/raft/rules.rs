@@ -41,6 +41,7 @@ pub trait Rules: TrustRules {
         match request {
             Body::PreVote { .. } => Some(Body::PreVoteReply { granted: false }),
             Body::RequestVote { .. } => Some(Body::RequestVoteReply { granted: false }),
+            // `TermIsOver` rejects a stale leader's AppendEntries or InstallSnapshot.
             _ => (request.kind() == Kind::FromLeader).then_some(Body::TermIsOver),
         }
     }
@@ -96,7 +97,7 @@ pub trait Rules: TrustRules {
     }
 
     /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, the logs can match
-    /// up to its last one, `last_of_term`. Otherwise they differ from the index in the hint on.
+    /// up to its last one, `last_of_term`. Otherwise the leader resumes at the index in the hint.
     fn next_index(&self, conflict: Conflict, last_of_term: Option<Index>) -> Index {
         last_of_term.map_or(conflict.index(), |last| last + 1)
     }
@@ -117,7 +118,8 @@ pub trait Rules: TrustRules {
 
     // Reads (`reads.rs`, thesis §6.4).
 
-    /// A read waits for the first round that starts after it has arrived.
+    /// Returns the round that a new read must wait for: the next one. A round is a numbered AppendEntries to all
+    /// followers, which confirms that this node is still the leader.
     fn read_round(&self, current_round: u64) -> u64 {
         current_round + 1
     }
@@ -144,7 +146,7 @@ pub trait Rules: TrustRules {
 mod tests {
     use super::*;
 
-    /// A leader may miss one heartbeat. Transcripts and planted bugs test the other rules.
+    /// A leader may miss one heartbeat. The other rules are tested in `tests/transcripts` and `tests/simulation`.
     #[test]
     fn leader_contact_expires_after_two_heartbeats() {
         let second = Duration::from_secs(1);

@@ -28,8 +28,8 @@ impl Raft {
         }
     }
 
-    /// Returns the entries after index `applied` that are known to be committed. Returns none if the log no longer has
-    /// the first of them, because the caller has yet to load a leader's snapshot into its state machine.
+    /// Returns the entries after index `applied` that are known to be committed. The result is empty if `applied` is
+    /// before the log's base, which happens while the caller has yet to load a leader's snapshot.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
         let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
         self.log.range(applied + 1, last)

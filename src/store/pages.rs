@@ -47,6 +47,7 @@ impl Store {
     /// The strings of one entry are never split across pages, because pages are requested by index. The first entry is
     /// included even if it exceeds the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
+        // `place_of` maps a log index to a position in the list, and `since` iterates from a position.
         let start = self.strings.place_of(from);
         let texts = self.strings.since(start).map(|(_, text)| text);
         let mut end = start + count_fitting(texts, max_count, max_bytes);

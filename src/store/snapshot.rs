@@ -21,7 +21,8 @@
 //!   order, sorted within each kind.
 //! - A `disk` line gives the id of the data directory that a node must use. `since` is the entry that replaced the
 //!   node's lost directory with this one, or `0@0`.
-//! - The `string` lines hold the list under the key `log`, each string with the entry that added it.
+//! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
+//!   with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.
 //! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
 //!   is the index of the last entry that used the session. The cached results (`answers` in the code) follow, oldest
@@ -312,6 +313,7 @@ fn read_disk(tokens: &mut Tokens) -> Result<(NodeId, Disk), TextError> {
 
 fn read_string(tokens: &mut Tokens) -> Result<(EntryId, Arc<str>), TextError> {
     tokens.literal("string")?;
+    // A "real" id has an index and a term of at least 1.
     Ok((read_real_id(tokens)?, read_text(tokens)?))
 }
 

@@ -66,13 +66,13 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// The id of a client session, which lets the state machine detect retried requests (thesis §6.3). Displayed as
-/// `born-nonce`, for example `17-9f3a01c2d4e5f607`.
+/// The id of a client session, which lets the state machine detect retried requests (thesis §6.3). Displayed as a log
+/// index and a nonce, for example `17-9f3a01c2d4e5f607`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
-    /// An index that was already committed when the session was created. All entries of the session come after it. The
-    /// state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry (see
-    /// store/sessions.rs).
+    /// The session's creation time, as a log index that was already committed then. All entries of the session come
+    /// after it. The state machine uses it to tell a new session from an evicted one, so opening a session needs no log
+    /// entry (see store/sessions.rs).
     pub born: Index,
     /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,
@@ -84,7 +84,7 @@ impl fmt::Display for ClientId {
     }
 }
 
-/// Identifies one request of a session: the session id, and a sequence number that starts at 1.
+/// A request's position in its client's session: the session id, and a sequence number that starts at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
     pub client: ClientId,

@@ -16,7 +16,7 @@ impl RaftLoop {
         }
     }
 
-    /// Logs the counts of suppressed lines that are due, and the warning about a slow sync.
+    /// Logs any reports that are now due: the counts of suppressed lines, and the warning about a slow sync.
     pub(super) fn report_deferred_lines(&mut self) {
         self.clients.report_suppressed(&self.replica);
         self.replica.warn_of_slow_sync();

@@ -12,13 +12,12 @@
 //!
 //! Two rules prevent false timeouts on a healthy cluster:
 //!
-//! - Each attempt may take twice as long as the previous one took, like TCP's retransmission timer (RFC 6298 §5.5).
-//!   With a fixed limit, a slow link or name server would make every attempt time out.
+//! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of each attempt is twice the duration of the
+//!   previous attempt. With a fixed limit, a slow link or name server would make every attempt time out.
 //! - The timeout counts only time spent waiting, not time in which the client is suspended or receiving a reply.
 //!
-//! An [`Exchange`] is the operation that produces the requests. It handles each reply line ([`Answer`]), and returns
-//! its state as a [`Heard`]. A *probe* is a status request on a separate connection. [`NoAnswer`] is the error for a
-//! failed request, and [`Why`] is its kind.
+//! An [`Exchange`] is the operation that produces the requests and handles each reply line ([`Answer`]). A *probe* is a
+//! status request on a separate connection.
 
 use std::time::Duration;
 
@@ -45,8 +44,9 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 /// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
 /// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
-/// After slow requests, both limits above grow. They are capped at this value, or at the number of probes in half the
-/// timeout if that is larger. This value (11 s) exceeds the 10 s that a node waits for the end of a request line.
+/// Slow requests raise the probe limit to twice `Route::peak_probes`, but at most to this value or to the number of
+/// probes in half the timeout, whichever is larger. 22 probes take 11 s, longer than the 10 s that a node waits for the
+/// end of a request line.
 const PROBE_LIMIT_CAP: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
@@ -69,10 +69,10 @@ pub enum Step<'a, C> {
 
 /// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
-    /// The nodes that may serve the requests.
+    /// The target of the requests: which nodes may serve them.
     pub whom: Whom,
-    /// If false, the client gives up once it has probed all addresses without finding the node. After a slow probe it
-    /// may search longer (see `Endpoints::is_search_exhausted`).
+    /// Whether to keep searching until the timeout. If false, the client gives up once it has probed all addresses
+    /// without finding the node. After a slow probe it may search longer (see `Endpoints::is_search_exhausted`).
     pub retries: bool,
     endpoints: Endpoints<C>,
     link: Option<Link<C>>,
@@ -83,8 +83,8 @@ pub struct Route<C> {
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// The highest `progress_probes` of any link since the client was last idle. It estimates how long it takes to send
-    /// the requests.
+    /// An estimate of the time needed to send the requests, measured in probes: the highest `progress_probes` of any
+    /// link since the client was last idle.
     peak_probes: u32,
 }
 
@@ -217,7 +217,7 @@ impl<C> Route<C> {
         endpoints.map(|(index, endpoint)| (endpoint.next_probe_at(interval).max(earliest), index)).min()
     }
 
-    /// Handles the result of a probe, and disconnects if it shows that the connected node will not reply.
+    /// Handles the result of a probe (`Probed` on success), and disconnects if the connected node will not reply.
     pub fn probed(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         // Record the result, but do not act on it if the connected node has just sent data.
         let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
@@ -229,7 +229,7 @@ impl<C> Route<C> {
         }
     }
 
-    /// Returns the reason to disconnect, if the latest probe of the endpoint at `index` gives one.
+    /// Returns the error to disconnect with, if the latest probe of the endpoint at `index` gives a reason.
     fn reason_to_leave(&mut self, index: usize) -> Option<NoAnswer> {
         let waits_for_leader = self.waits_for_leader();
         let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[index]);
@@ -254,6 +254,7 @@ impl<C> Route<C> {
             let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
                 .is_broken(probed, (2 * self.peak_probes).min(limit))
+                // `Why` is the error kind of a `NoAnswer`.
                 .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
         }
         let can_serve = match self.whom {
@@ -292,6 +293,7 @@ impl<C> Route<C> {
         if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
             self.endpoints.all[link.endpoint].not_ready = Some((now, reason.to_owned()));
         }
+        // The exchange consumes the line, and returns its new state as a `Heard`.
         let reason = match exchange.heard(answer) {
             Heard::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);

@@ -1,7 +1,7 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
-//! A line is verified (`is_sure`) if it ends with a valid checksum tag, called a mark. An `Audit` finds the violations
-//! in the lines of one cluster, and a `Fact` is the payload of a line.
+//! A line is *verified* if it ends with a valid checksum tag, called a mark. An `Audit` finds the violations in the
+//! lines of one cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +69,7 @@ struct Findings {
 /// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
 /// reported as [`Verdict::Unjudged`].
 pub fn judge(logs: &Logs) -> Judgement {
+    // `is_sure` is true for a verified line.
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
     let verified_findings = audit(logs.lines.iter().filter(|line| line.is_sure));
     let mut all_findings = if all_verified { Findings::default() } else { audit(logs.lines.iter()) };

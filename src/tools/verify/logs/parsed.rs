@@ -31,7 +31,7 @@ pub struct ParsedLine {
 /// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
-    /// Identifies the process that printed the line.
+    /// The run id of the process that printed the line. A `Life` is one run, from startup to exit.
     pub life: Life,
     /// The line's sequence number in that process, starting at 1.
     pub number: u64,

@@ -3,8 +3,6 @@
 //! A line ends with a mark: a checksum tag that proves it intact and gives its sequence number. A line with a valid
 //! mark is therefore accepted at any position in a file. If a terminal has wrapped a line, its fragments are rejoined
 //! until they end with a mark. Older releases wrote no marks.
-//!
-//! `Utf8` is a reader that converts UTF-16 to UTF-8.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -34,7 +32,7 @@ const MAX_FRAGMENTS: usize = 64;
 pub enum Unreadable {
     /// Reading the file with this name failed.
     Io(String, io::Error),
-    /// The file is not log output. Contains its name and a description of its type.
+    /// The file is not a log file. Contains its name and a description of its type.
     NoLog(String, &'static str),
     /// The files contain more than [`MAX_LINES`] lines.
     TooLong,
@@ -79,6 +77,7 @@ impl LogReader {
         let head = input.fill_buf().map_err(io_error)?;
         match encoding::detect(head) {
             FileKind::Utf8 => self.read_lines(name, input)?,
+            // `Utf8` is a reader that converts UTF-16 to UTF-8.
             FileKind::Utf16(order) => self.read_lines(name, BufReader::new(Utf8::new(input, order)))?,
             FileKind::Other(description) => return Err(Unreadable::NoLog(name.to_owned(), description)),
         }
