@@ -10,7 +10,7 @@ use crate::types::SnapshotMeta;
 /// The state recovered from all log files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// The state after replaying all files, and the layout of the active file.
+    /// The result of scanning the files: the replayed state, and the layout of the active file.
     pub log: Scanned,
     /// The number of the snapshot that precedes the log, if any.
     pub snapshot: Option<u64>,
@@ -73,7 +73,6 @@ impl Recovery {
         let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
         let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
-        // `unfounded` means that neither a snapshot nor an earlier file contains this file's base.
         let Scanned { owner, last_batch, valid_len, unfounded, .. } = log;
         let tail_error = log.torn.take();
         let is_incomplete = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
@@ -115,5 +114,6 @@ impl Recovery {
 
 /// Returns an error that concerns a whole file, not a particular line.
 fn file_error(file: u64, what: String) -> Corruption {
+    // `is_foreign` would mean that the line is intact, but was written by another version of the program.
     Corruption { file, line: 1, offset: 0, what, is_foreign: false }
 }

@@ -134,6 +134,7 @@ template_fields! {
     // The only `u32` in templates is the checksum of the replicated log.
     u32: "{:08x}" |text| checksum(consume_word(text));
     NodeId: "{}" |text| node_id(consume_word(text));
+    // `real_id` requires an index and a term of at least 1.
     EntryId: "{}" |text| real_id(consume_word(text));
     DiskId: "{}" |text| hex(consume_word(text), 16).map(DiskId);
     Role: "{}" |text| consume_one_of(text, &Role::ALL, Role::name);

@@ -142,6 +142,7 @@ impl MethodCall {
 /// Formats the call like `request_vote(5, 2)`.
 impl fmt::Display for MethodCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // `plain` escapes the name without quoting it.
         write!(f, "{}({})", plain(&self.method), join_with_commas(&self.params, Value::to_string))
     }
 }
@@ -250,6 +251,7 @@ impl<'a> XmlReader<'a> {
     }
 
     fn expect(&mut self, tag: &str) -> Result<(), String> {
+        // `shorten` returns a quoted excerpt, or the word "nothing" at the end of the input.
         if self.consume(tag) { Ok(()) } else { Err(format!("expected <{tag}>, got {}", shorten(self.rest.trim()))) }
     }
 
@@ -554,6 +556,7 @@ mod tests {
                 assert!(!parses(&message[..end]), "{end} bytes");
             }
             let mut random = Random::from_seed(5);
+            // `cases` multiplies the count by the environment variable CASES, if it is set.
             for _ in 0..cases(1_000) {
                 let mut bytes = message.to_vec();
                 for _ in 0..=random.below(3) {

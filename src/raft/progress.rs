@@ -9,12 +9,12 @@
 //!    └─────────┘ ◀────────────────────── └──────────┘
 //!      │     ▲    rejected, reconnected       ▲
 //!      │     │                                │
-//!      │     │ reconnected                    │ acknowledged
+//!  (*) │     │ reconnected                    │ acknowledged
 //!      ▼     │                                │
 //!    ┌──────────┐                             │
 //!    │ Snapshot │ ────────────────────────────┘
 //!    └──────────┘
-//!    rejected, and the entries that the follower lacks are compacted
+//!  (*) rejected, and the entries that the follower lacks are compacted
 //! ```
 //!
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
@@ -116,8 +116,8 @@ impl Progress {
         self.flow.clear_in_flight();
     }
 
-    /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index`. Switches
-    /// to sending the snapshot if the entries before that index are compacted (§7).
+    /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index` (§5.3).
+    /// Switches to sending the snapshot if the entries up to `prev_index` are compacted (§7).
     pub fn decrement_next_index(&mut self, next_index: Index, prev_index: Index, log: &Log) {
         match prev_index > log.base().index {
             true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, prev_index)),
@@ -202,8 +202,8 @@ impl Progress {
     /// Records how many bytes of the snapshot the follower has stored. `last` and `crc` identify that snapshot. The
     /// next chunk is due only if the number has grown, so a duplicate reply does not duplicate chunks.
     ///
-    /// Returns true if the follower restarts at offset 0 after the last chunk was sent. In that case either the
-    /// snapshot is corrupt, or the follower has restarted.
+    /// Returns true if the follower asks for offset 0 after the last chunk was sent. In that case either the snapshot
+    /// is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
         let chunk_bytes = self.flow.chunk_bytes(window) as u64;
         // After a reconnect, this reply can arrive while the leader is probing.

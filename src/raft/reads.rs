@@ -38,6 +38,7 @@ impl Raft {
         let (term, last_committed) = (self.current_term(), self.log.id(self.commit_index()));
         let State::Leader(leader) = &mut self.state else { return };
         let committed_term = last_committed.map_or(0, |id| id.term);
+        // A new leader knows the commit index only after it has committed an entry of its own term.
         if leader.pending_reads.is_empty() || !self.config.rules.knows_committed(committed_term, term) {
             return;
         }

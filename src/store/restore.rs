@@ -44,7 +44,7 @@ impl Restore {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Adds the disk that the next node must use. `disk.since` is the entry that replaced a lost disk with it, or zero.
+    /// Adds the disk that `node` must use. `disk.since` is the entry that readmitted the node with this disk, or zero.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
             self.check_covered(disk.since)?;
@@ -124,7 +124,7 @@ impl Restore {
                 "session {client} has {actual} answers, through number {last_seq} there are {expected}"
             ));
         }
-        // `born` is an index that precedes all entries of the session.
+        // `born` is an index that was committed before the session was created, so it precedes all its entries.
         let mut previous = EntryId { index: client.born, term: 0 };
         for id in &state.answers {
             if !follows(previous, *id) || !is_in_log(*id, self.last) {

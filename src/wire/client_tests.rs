@@ -74,7 +74,7 @@ const ANSWERS: &[&str] = &[
     "ok watching node_1 past=5",
 ];
 
-/// `ROWS` has the keywords of each kind of line. The other tests use only the examples, so each kind needs one.
+/// The other tests use only the examples above, so each kind of line needs one. `ROWS` lists the keywords of all kinds.
 #[test]
 fn every_row_of_the_tables_has_an_example() {
     for (rows, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
@@ -157,6 +157,7 @@ fn errors_name_the_unknown_command_or_invalid_field() {
             "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello, found nothing",
         ),
     ] {
+        // `Answer::refusing` builds the error response for a malformed request.
         let actual = Request::decode(line).map_err(|error| encode(&Answer::refusing(line, &error)));
         assert_eq!(actual, Err(expected.to_string()));
     }

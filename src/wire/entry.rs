@@ -24,7 +24,7 @@ use crate::types::{
 };
 
 // Generates the encoder and the parser. Each row has the keyword, the variant, and its fields in order. Each field is
-// preceded by its label on the wire or by its `Form`.
+// preceded by its label on the wire, or by a `Form` constant: a custom encoder (`push`) and parser (`take`).
 lines! { Command:
     "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];
@@ -34,7 +34,6 @@ lines! { Command:
     "readmit" Readmit { node, disk } = ["" node "disk=" disk];
 }
 
-// A `Form` is the encoder (`push`) and the parser (`take`) of one field.
 const DISK_REGISTRATION: Form<Arc<Names>> = Form { push: push_registration, take: read_registration };
 pub const SESSION: Form<Option<Session>> = Form { push: push_session, take: read_session };
 pub const TEXT: Form<Arc<str>> = Form { push: push_string, take: read_text };
@@ -50,7 +49,7 @@ pub fn push_entry(out: &mut String, entry: &Entry) {
     push_command(out, &entry.command);
 }
 
-/// Parses an entry written by [`push_entry`].
+/// Parses an entry written by [`push_entry`]. Its index and term must be at least 1.
 pub fn read_entry(tokens: &mut Tokens) -> Result<Entry, TextError> {
     Ok(Entry { id: read_real_id(tokens)?, command: read_command(tokens)? })
 }
@@ -68,7 +67,7 @@ pub fn read_command(tokens: &mut Tokens) -> Result<Command, TextError> {
     let mut command = Command::take_fields(kind, tokens)?;
     match &mut command {
         Command::Names(names) if **names == Names::default() => command = Command::Noop,
-        // The entry uses the quoting of the first release, which escaped fewer characters. Record that in `plain`: the
+        // The `plain` flag records that the entry uses the first release's quoting, which escaped fewer characters. The
         // log's checksum covers the encoded strings, so they must be re-encoded identically.
         Command::Write { write, .. } if is_plainly_quoted(&text[..text.len() - tokens.clone().rest().len()]) => {
             Arc::make_mut(write).plain = true;
@@ -297,6 +296,7 @@ mod tests {
 
     #[test]
     fn wire_bytes_is_an_upper_bound() {
+        // The longest session id. `born` is a log index.
         let client = ClientId { born: MAX_NUMBER, nonce: u64::MAX };
         let session = Some(Session { client, seq: MAX_NUMBER });
         for command in [

@@ -50,6 +50,7 @@ lines! { Body:
     "term-is-over" TermIsOver {} = [];
     "install-snapshot" InstallSnapshot { meta: SnapshotMeta { last, sum, bytes, crc }, offset, data } =
         ["last=" last "sum=" sum "bytes=" bytes "crc=" crc "offset=" offset "data" data];
+    // `SnapshotTaken` acknowledges a chunk: the follower has stored `through` bytes of the snapshot.
     "install-snapshot-reply" SnapshotTaken { last, crc, through } = ["last=" last "crc=" crc "through=" through];
     "receiving" Receiving {} = [];
     "refused" Refused { disk } = ["disk=" disk];
@@ -218,7 +219,8 @@ impl Field for Arc<str> {
     }
 }
 
-// Each row has a type, a description of its format for error messages, an encoder, and a parser.
+// Each row has a type, a description of its format for error messages, an encoder, and a parser. `any_id` parses
+// `index@term`, and allows either number to be 0.
 impl_word! {
     Prev: "INDEX@TERM", |out, prev| push_id(out, prev.0), |word| any_id(word).filter(|id| id.index > 0 || id.term == 0).map(Prev);
     Conflict: "INDEX@TERM, the index at least 1", |out, conflict| push_id(out, conflict_id(*conflict)), |word| {

@@ -22,7 +22,8 @@ const HELP: &str = "this port serves no web page, only the XML-RPC calls is_lead
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
-    // Ignore errors: a client whose connection has failed cannot get a response.
+    // `talk` serves requests until the connection closes. Ignore its error: after a connection failure, the client
+    // cannot get a response.
     let _ = server::talk(&conn.stream, prefix, &LabClient(conn), slot);
 }
 
@@ -47,6 +48,7 @@ impl<'a> Service for LabClient<'a> {
     fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
         let refuse = |error| self.refuse(&error);
         let hosts = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
+        // Reject cross-site requests from browsers, based on the Host and Origin headers.
         caller::check(head, &hosts.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
         if head.method != "POST" {
             return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));

@@ -40,6 +40,7 @@ fn exec_restart(_: Command, _: Duration) -> String {
 /// Sleeps for the requested downtime if this process was restarted by a crash fault, and returns that time.
 pub fn sleep_if_restarted() -> Option<Duration> {
     let millis = std::env::var(RESTART_DELAY_VAR).ok()?.parse().ok()?;
+    // `MAX_ABSENCE` is the longest downtime that a fault may request.
     let delay = Duration::from_millis(millis).min(MAX_ABSENCE);
     thread::sleep(delay);
     Some(delay)

@@ -1,8 +1,7 @@
 //! Sends the raft loop's replies to the client connections, and logs the CLIENT lines, which describe client requests.
 //!
-//! [`crate::requests`] builds the replies, and its module `questions` builds those to read-only requests. An `Answer`
-//! is one line of a reply, and a `Reply::Page` has several lines. A `Response` is an `Answer` together with its
-//! recipient and its log line. A `Fact` is the content of a log line.
+//! The replies are built in [`crate::requests`]. An `Answer` is one line for a client, and a `Reply` is either one such
+//! line or a page of several.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +43,7 @@ impl Clients {
         }
     }
 
-    /// Sends a response, and logs its CLIENT line if it has one.
+    /// Sends the response's answer to its client, and logs its CLIENT line if it has one.
     pub fn respond(&mut self, response: Option<Response<ReplyTo>>, replica: &Replica) {
         let Some(Response { client, answer, line, .. }) = response else { return };
         if let Some(line) = line {
@@ -55,6 +54,7 @@ impl Clients {
 
     /// Answers a read-only request from the current state.
     pub fn answer_query(&mut self, request: &Request, to: ReplyTo, replica: &Replica) {
+        // The functions in `questions` build the replies.
         let reply = match request {
             // A new session id, which the client attaches to its writes so that retries are not applied twice.
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
@@ -92,7 +92,7 @@ impl Clients {
         }
     }
 
-    /// Logs a CLIENT line, or only counts it if it repeats a recent `dedup_key` or exceeds the rate limit.
+    /// Logs `text` as a CLIENT line, or only counts it if it repeats a recent `dedup_key` or exceeds the rate limit.
     pub fn report(&mut self, dedup_key: &str, text: &str, replica: &Replica) {
         if let Some(text) = self.line_limiter.filter(replica.node.clock.now(), dedup_key, text) {
             replica.report(Fact::Client { text });

@@ -1,7 +1,5 @@
 //! The raft loop's part of fault injection: it logs the FAULT lines, and controls the timers. `node/faults` does the
 //! rest.
-//!
-//! An `Answer` is a reply to a client, and a `Fact` is the content of a log line.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -32,7 +30,7 @@ impl RaftLoop {
             Fault::Timeout => self.step(vec![Input::ElectionTimeout])?,
             Fault::Timer { runs: false } => self.timers.stop(self.node.clock.now()),
             Fault::Timer { runs: true } | Fault::Heal => self.timers.resume(self.node.clock.now()),
-            // `faults::inject` below handles these.
+            // `faults::inject` below handles these. `Held` holds back, delivers or drops outgoing messages.
             Fault::Cut { .. } | Fault::Delay { .. } | Fault::Loss { .. } | Fault::Held { .. } => {}
             Fault::Pause { .. } | Fault::Crash { .. } => {}
         }

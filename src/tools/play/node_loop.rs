@@ -1,5 +1,5 @@
-//! The event loop and timers of a simulated node, modelled on `node/raft_loop`. A *story*, a script supplied by the
-//! user, drives the nodes.
+//! The event loop and timers of a simulated node, modelled on `node/raft_loop`. The nodes are driven by a user's
+//! script, which the manual calls a *story*.
 //!
 //! `input` queues inputs, and `step` passes them to the algorithm once the disk is idle. A step may produce a *batch*:
 //! records that are written and synced together. `handle_ready` sends the messages that need not wait for the batch.
@@ -145,7 +145,7 @@ impl VirtualCluster {
             Input::HeartbeatDue => node.next_heartbeat = Some(now + node.config.heartbeat_interval),
             _ => node.election_deadline = Duration::MAX,
         }
-        // Count the timeout as a move in the user's score, unless it has no effect.
+        // A story with goals is scored by its number of moves. A timeout counts as a move, unless it has no effect.
         self.trace.extend((!is_no_op).then_some(TraceItem::Move));
         self.input(id, vec![timer])
     }

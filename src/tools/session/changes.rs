@@ -8,8 +8,6 @@
 //! from a backup. Retrying cannot fix that. The client opens a new session only if none of its unanswered changes can
 //! have been applied, and the cluster still has its last committed change. Kafka's idempotent producer has the same two
 //! conditions (KIP-360).
-//!
-//! An [`Answer`] is one line of a reply, and [`Heard`] is the result of handling it. A [`Question`] is a single read.
 
 use std::collections::VecDeque;
 
@@ -39,7 +37,7 @@ pub struct Changes {
     are_independent: bool,
     /// The last committed change and its entry id. Not tracked if the changes are independent.
     last_committed: Option<(EntryId, Change)>,
-    /// A read that checks whether the cluster still has `last_committed`. No change is sent until it completes.
+    /// A read request that checks whether the cluster still has `last_committed`. No change is sent until it completes.
     loss_check: Option<Question>,
     has_lost_writes: bool,
 }
@@ -61,7 +59,7 @@ pub struct CommittedChange {
 pub enum Outcome {
     SessionOpened(ClientId),
     Committed(CommittedChange),
-    /// The store rejected the change because a list is full. The node's message identifies the list.
+    /// The change would exceed the size limit of a key's list or of the whole store. Includes the node's message.
     Full(Change, String),
     /// Either the session expired after the change was sent, so it is unknown whether it was applied, or the cluster
     /// has lost an earlier change. The message says which.
@@ -116,7 +114,7 @@ impl Changes {
         self.pending.iter().filter(|pending| pending.copies > 0).count()
     }
 
-    /// Removes the oldest pending change after its final reply, and returns its outcome.
+    /// Removes the oldest pending change after its final reply, and returns its outcome as `Heard::Done`.
     fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
         self.session.iter_mut().for_each(|session| session.seq += 1);
         self.in_flight -= 1;
@@ -154,6 +152,7 @@ fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
         (Answer::EndOfValues { changed, .. }, _) => {
             changed == id || changed.index > id.index && changed.term >= id.term
         }
+        // `string` extracts the entry's text.
         (_, Some(entry @ Answer::Entry { id: entry_id, .. })) => entry_id == id && string(entry) == text,
         _ => false,
     }
@@ -170,6 +169,7 @@ impl Exchange for Changes {
         self.loss_check = self.last_committed.as_ref().filter(|_| is_new).map(loss_check_for);
     }
 
+    /// Returns the requests to send next, and marks them as sent.
     fn unsent(&mut self) -> Vec<Request> {
         if let Some(loss_check) = &mut self.loss_check {
             return loss_check.unsent();
@@ -186,6 +186,7 @@ impl Exchange for Changes {
         (seq..).zip(&mut self.pending).skip(sent_count).map(send).collect()
     }
 
+    /// Handles one line of a reply. The result says whether to finish, read more, or retry.
     fn heard(&mut self, answer: Answer) -> Heard<Outcome> {
         let Some(first) = self.pending.front_mut().filter(|_| self.in_flight > 0 || self.loss_check.is_some()) else {
             return Heard::Retry("sent more answers than expected".to_string());

@@ -1,7 +1,7 @@
 //! Checks each node's claims about a peer against the peer's own log output. A claim is a line that says that the peer
 //! voted for the node (§5.2), or that the peer stored an entry (§5.3).
 //!
-//! The peer's output may have gaps. A vote without a line therefore counts as never cast only if the peer's lines are
+//! The peer's output may have gaps. If it does not show a claimed vote, that is a violation only if the output is
 //! complete from the start of that term until a later term.
 //!
 //! A disk is a node's data directory, which has a random ID. A node logs its own disk ID in its START line, and a

@@ -1,7 +1,6 @@
 //! Merges the log output of all node processes into one sequence.
 //!
-//! The input may contain several runs, that is, the output of several unrelated clusters. `Belongs` gives the cluster
-//! and run of a process, and a `Fact` is the payload of a line.
+//! The input may contain several runs, that is, the output of several unrelated clusters.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +24,8 @@ pub struct Logs {
     pub skipped: usize,
     /// The number of skipped duplicates.
     pub repeated: usize,
-    /// The first place, if any, where lines have lost their newlines and cannot be separated, because they do not end
-    /// with a checksum tag.
+    /// The file position of the first run-on line, if any: several lines that have lost their newlines, and cannot be
+    /// separated because they do not end with a checksum tag.
     pub run_on: Option<FilePlace>,
 }
 

@@ -1,7 +1,6 @@
 //! Strips the prefixes and formatting that other programs add to a node's log lines, and finds where a line begins.
 //!
-//! START is the first line that a node prints. A `Mark` is the checksum tag at the end of a line, and a `Fact` is the
-//! line's payload. `Strings` tracks whether a scan is inside a quoted string.
+//! START is the first line that a node prints. A *mark* is the checksum tag at the end of a line.
 
 use std::borrow::Cow;
 
@@ -39,6 +38,7 @@ fn prefix_len(line: &str) -> usize {
             && !offset.checked_sub(1).is_some_and(is_digit)
             && line.get(*offset..).is_some_and(|text| parse_line_head(text).is_some())
     };
+    // `Strings::step` returns whether the scan is inside a quoted string.
     let mut quote_state = Strings::default();
     let is_unquoted = |offset: &usize| *offset == 0 || !quote_state.step(line.as_bytes()[offset - 1]);
     (0..line.len()).filter(is_unquoted).find(is_line_start).unwrap_or(0)
@@ -81,8 +81,8 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
     if let Some((start, mark)) = Mark::split(&text[offset..]) {
         return mark.is_start(start).then_some(offset);
     }
-    // Older releases wrote no marks, so the START line might only be quoted inside another line. Assume that it is if
-    // the whole text is a valid line, or if a quote character directly precedes it.
+    // Older releases wrote no marks, so this match could be a quotation inside another line. Treat it as one if the
+    // whole text is a valid line, or if a quote character directly precedes the match.
     let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
     (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
 }
