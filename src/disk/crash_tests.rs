@@ -1,7 +1,7 @@
 //! Tests of recovery from a crash at every point of log compaction, and of corruption that no crash can cause.
 //!
 //! - *Rotating* starts a new log file. Its first records, the *opening batch*, name the *base* (the last entry of the
-//!   next snapshot) and repeat the state after it. `make` then writes that snapshot to a temporary file.
+//!   next snapshot) and repeat the state after it. The snapshot is then written to a temporary file.
 //! - *Publishing* gives the snapshot its final name, and deletes the older files.
 //! - *Installing* replaces the log with a snapshot from the leader.
 //!
@@ -93,6 +93,7 @@ fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) 
     assert_eq!((reopened.notes, reopened.wal.log_bytes()), (vec![], bytes), "{crash_point}");
     // Rotate, publish and reopen once more.
     let mut wal = reopened.wal;
+    // `make` writes the snapshot to its temporary file.
     let made = history.rotate(&mut wal, next).unwrap().make().unwrap();
     wal.publish(made).unwrap().unwrap();
     drop(wal);
@@ -179,6 +180,7 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
 fn interrupted_snapshot_is_still_due_after_restart() {
     let dir = TempDir::new();
     let (wal, history, _) = rotated_log(&dir, true);
+    // The number of bytes appended since the last rotation.
     let growth = wal.grown_bytes();
     drop(wal);
     let mut wal = dir.open().unwrap().wal;
@@ -189,8 +191,8 @@ fn interrupted_snapshot_is_still_due_after_restart() {
     assert!(dir.open().unwrap().wal.grown_bytes() > growth);
 }
 
-/// A node that is killed between `rotate` and `publish` may not know after its restart that the base of its last file
-/// is committed. If it then rotates the log, for example to replace a corrupt snapshot, the new file has an earlier
+/// A node is killed between `rotate` and `publish`. After the restart, its commit index can be lower than the base of
+/// its last file. If it then rotates the log, for example to replace a corrupt snapshot, the new file gets an earlier
 /// base.
 #[test]
 fn rotation_after_restart_may_use_an_earlier_base() {

@@ -3,7 +3,7 @@
 //! The file `format` holds the version number. A directory without it has format 1 or 2, which both predate the file.
 //! Releases that write format 1 ignore the file, so a directory can contain format 1 data even if the file says 2.
 //!
-//! The formats differ in how they store the *trusted disks*: the id of the data directory that each node must use.
+//! The formats differ in how they store the *trusted disks*: for each node, the id of the data directory it must use.
 //!
 //! | format | log records for the trusted disks | first line of a snapshot |
 //! |---|---|---|

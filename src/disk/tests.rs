@@ -1,7 +1,7 @@
 //! Tests of a single log file: truncation and corruption at every byte, and opening real directories.
 //!
 //! A *batch* is a group of records that is written and synced together; the file's header is batch 1. A *torn write* is
-//! a batch that a crash left incomplete. A *disk* id is the random id of a data directory. `Opened::notes` holds the
+//! a batch that a crash left incomplete. A *disk id* is the random id of a data directory. `Opened::notes` holds the
 //! messages that startup prints for the operator.
 
 use std::fs::{self, OpenOptions};
@@ -62,6 +62,7 @@ pub(super) fn entry(index: u64, term: u64, text: &str) -> Record {
 
 /// Returns five batches that contain every kind of record except `Record::Base`, which only later files have.
 fn batches() -> Vec<Vec<Record>> {
+    // `born` is a log index from before the session's first request.
     let session = Some(Session { client: ClientId { born: 1, nonce: 0xfeed }, seq: 1 });
     let with_session = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
     vec![
@@ -266,6 +267,7 @@ fn header_must_be_the_first_record() {
     ] {
         let text = format!("{before}{:08x} {body}\n", crate::text::checksum::crc32(0, body.as_bytes()));
         let corruption = scan(text.as_bytes()).unwrap_err();
+        // `is_foreign` is set if another version of the program wrote the line.
         assert!(
             corruption.what.contains(expected) && corruption.is_foreign == body.contains("colour"),
             "{corruption:?}"
@@ -390,8 +392,8 @@ fn failed_write_or_sync_closes_the_log_permanently() {
     }
 }
 
-/// A mock disk that accepts half of any write at offset 0. It fails writes at other offsets with `StorageFull`, as many
-/// times as the second field says.
+/// A mock disk that accepts half of any write at offset 0, and fails the first `n` writes at other offsets with
+/// `StorageFull`. The fields are the contents and `n`.
 struct FullDisk(Cursor<Vec<u8>>, u32);
 
 impl Write for FullDisk {
@@ -458,6 +460,7 @@ fn a_long_log_loads_in_linear_time() {
         let records: Vec<Record> = (1..=entries).map(|i| entry(i as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
         let (log, _) = encode_log(&OWNER, &batches);
+        // `work_time` is this thread's CPU time.
         let start = work_time();
         assert_eq!(scan(&log).unwrap().persistent.entries.len(), entries);
         work_time() - start

@@ -1,4 +1,4 @@
-//! The settings that a node prints in its first log line (START). They are typed, so that tools can check a saved run.
+//! The settings that a node prints in its first log line (START). Tools parse them to check a saved run.
 
 use std::fmt;
 use std::time::Duration;

@@ -15,13 +15,13 @@ const PREFIX_CHARS: usize = 64;
 /// The text of an entry, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryText {
-    /// A no-op, or an entry that records the ids of the nodes' disks (`Command::Names`). The ids are not shown.
+    /// A no-op, or an entry that registers the nodes' disk ids. The ids are not shown.
     Noop,
-    /// A complete string.
+    /// The complete string of an append.
     Text(Arc<str>),
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
-    /// The full text of any other command, such as `put "a" "cat"`. See [`Command::words`].
+    /// Any other command, formatted in full by [`Command::words`], such as `put "a" "cat"`.
     Words(String),
     /// A write to the key/value store that is too long to show: its kind, key, number of values, and total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
@@ -45,6 +45,7 @@ impl EntryText {
     /// Returns the text to show for a command, abbreviated if it is long.
     pub fn of(command: &Command) -> EntryText {
         match command {
+            // `Names` registers the nodes' disk ids.
             Command::Noop | Command::Names(_) => EntryText::Noop,
             Command::Append { text, .. } if text.len() <= MAX_SHOWN_BYTES => EntryText::Text(Arc::clone(text)),
             Command::Append { text, .. } => {

@@ -44,6 +44,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
 /// Rejects a connection with a 503. This can run on the listener's thread, because a short write to a new socket does
 /// not block.
 fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
+    // `refuse` only builds the error response.
     let response = service.refuse(&HttpError { status: 503, why: reason }).with("Retry-After", 1);
     write_with_timeout(stream, &response.encode(false, true), Duration::from_millis(10))?;
     stream.shutdown(Shutdown::Write)?;

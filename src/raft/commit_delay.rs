@@ -64,6 +64,7 @@ mod tests {
                 election_timeout: (6 * second, 10 * second),
                 heartbeat_interval: 2 * second,
                 settings: String::new().into(),
+                // The unmodified rules of the Raft paper.
                 rules: &Paper,
             };
             Raft::new(config, Persistent::default(), None, Duration::ZERO).0

@@ -23,6 +23,7 @@ impl Raft {
         if round <= progress.acknowledged_round {
             progress.match_index = 0;
             progress.probe(prev.index.max(self.log.base().index) + 1);
+            // Make this step start a new round.
             leader.starts_round = true;
             return false;
         }

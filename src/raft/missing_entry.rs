@@ -7,8 +7,8 @@
 //! is synced. The log can therefore lack that entry only after data loss, or in a backup taken from a running node.
 //!
 //! A node whose log lacks the saved entry waits for it. It follows a leader as usual, but votes as if it still had the
-//! entry, and never becomes a candidate. The wait ends when it has the entry again, or when no node can have it. See
-//! Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+//! entry, and never becomes a candidate. The wait ends when the entry is recovered or definitely lost. See Alagappan et
+//! al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
 //!
 //! `report` prints a line, and a `Fact` is its content. `Fact::Disk` is a notice about the data directory.
 
@@ -56,7 +56,7 @@ impl Raft {
         }
     }
 
-    /// If `message` is a vote request of any term, records whether its sender lacks the missing entry too.
+    /// If `body` is a vote request of any term, records whether its sender lacks the missing entry too.
     pub(super) fn record_last_entry(&mut self, from: NodeId, body: &Body) {
         let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, body.kind())
         else {
@@ -65,9 +65,9 @@ impl Raft {
         // A peer lacks the entry if its log is less up-to-date than that entry. A peer also counts as lacking it if its
         // log is no more up-to-date than this node's.
         //
-        // The second test matters if this node's log ends with entries that a later leader has overwritten, because it
-        // can then look more up-to-date than the missing entry. That leader committed the missing entry together with
-        // one of its own term (§5.4.2). A majority has both entries, and its logs are more up-to-date than this one.
+        // The second test is needed if this node's log ends with entries that a later leader has overwritten. Such a
+        // log can look more up-to-date than the missing entry. The test is safe, because that leader committed the
+        // missing entry with one of its own term (§5.4.2), so a majority is more up-to-date than this node.
         if last < missing.id || last <= self.log.last() {
             missing.peers_lacking_it.insert(from);
         } else {

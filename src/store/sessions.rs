@@ -4,16 +4,16 @@
 //!
 //! A client numbers its requests 1, 2, 3 …, and a retry reuses the original number. The store applies only a session's
 //! next sequence number. For an earlier number it returns the cached result. It rejects a later number, because the
-//! preceding request is missing and may still arrive. The store caches [`SESSION_ANSWERS`] results per session, so a
-//! client may have that many requests in flight.
+//! preceding request is missing and may still arrive. The store caches the last [`SESSION_ANSWERS`] results of each
+//! session, so a client may have that many requests in flight.
 //!
 //! A write that a size limit rejects also consumes its number: once the client has been told that nothing was written,
 //! a delayed duplicate must not succeed.
 //!
 //! # Implicit registration
 //!
-//! In the thesis, a separate log entry registers a session. Here the client's first request does, so the store must
-//! distinguish a new session from an evicted one. Otherwise it would apply an evicted session's retry a second time.
+//! In Ongaro's Raft thesis, a separate log entry registers a session. Here the client's first request does, so the
+//! store must distinguish a new session from an evicted one. Otherwise it would apply an evicted session's retry twice.
 //!
 //! To tell them apart, a session id contains `born`, a log index that was committed before the session's first request.
 //! The store also tracks `evicted_through`, the highest index at which any evicted session was used. All entries of an
@@ -34,7 +34,7 @@ pub struct SessionState {
     /// The cached results: for each recent request, the entry that handled it. Oldest first, and at most
     /// [`SESSION_ANSWERS`].
     pub answers: VecDeque<EntryId>,
-    /// The indexes of those entries in `answers` whose write was rejected because the list or the store was full.
+    /// The indexes of the entries in `answers` whose write exceeded a size limit of the key's value list or the store.
     pub full: BTreeSet<Index>,
     /// The index of the last entry that used the session.
     pub last_used: Index,
@@ -82,6 +82,7 @@ impl Sessions {
         match state.answers.iter().rev().nth(age) {
             Some(&id) if state.full.contains(&id.index) => Some(Applied::Full { id }),
             Some(&id) => Some(Applied::Repeated(id)),
+            // The request was handled earlier, but its result is no longer cached.
             None => Some(Applied::Forgotten),
         }
     }

@@ -1,8 +1,8 @@
 //! A semaphore that limits the number of *pages* in flight across all connections. A page is a potentially large reply
 //! to a read, such as a list of keys.
 //!
-//! A client acquires a permit before it requests a page. This bounds both the raft loop's work and the memory used by
-//! pages. A slow client is disconnected only if others are waiting for a permit.
+//! A client's connection thread acquires a permit before it requests a page. This bounds both the raft loop's work and
+//! the memory used by pages. A client that reads its page slowly loses its connection if others wait for a permit.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;

@@ -1,7 +1,4 @@
 //! Tests for claims: the `see` and `never` assertions in a *story*, a script that drives a simulated cluster.
-//!
-//! `story` runs a script. In its result, `wrong` is the parse or execution error, and `broken()` lists the failed
-//! claims.
 
 use super::*;
 use crate::event::line::tests::SAMPLE;
@@ -12,6 +9,7 @@ const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
 fn failure(story: &str) -> Option<String> {
     let run = super::super::story(story);
+    // `wrong` is the parse or execution error, and `broken()` lists the failed claims.
     run.wrong.clone().or_else(|| run.broken().pop())
 }
 
@@ -139,6 +137,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
     ));
     assert_eq!((run.wrong.clone(), run.broken()), (None, Vec::new()));
     let evidence = |claim: &str| {
+        // `said` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
         let indexes = run.lines.iter().find_map(|line| match &line.said {
             Said::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
@@ -162,6 +161,7 @@ fn a_claim_is_shifted_and_formatted_as_a_sentence() {
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         let claim = Claim::read(never, text, Members(3), None).unwrap();
+        // `after` adds 10 to each index and 5 to each term, as if the story had started after entry 10@5.
         assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), sentence);
     }
 }

@@ -3,17 +3,16 @@
 //!
 //! Finding a node:
 //!
-//! - [`route`] decides which node to contact, how long to wait, and when to resend.
-//! - [`endpoints`] tracks the state of each node address.
-//! - [`no_answer`] has the error type for a request that a node did not serve.
+//! - [`route`]: which node to contact, how long to wait, and when to resend.
+//! - [`endpoints`]: the state of each node address.
+//! - [`no_answer`]: the error for a request that a node did not answer or did not execute.
 //!
 //! Client operations, which produce requests and interpret the replies:
 //!
-//! - [`exchange`] has the trait that all operations implement.
-//! - [`change`] has the type for a single write, called a *change*.
-//! - [`changes`] is the operation for writes: it sends a queue of changes, so that each is applied exactly once.
-//! - [`question`] is the operation for a single idempotent request, such as a read, called a *question*.
-//! - `log_reader` is the operation that reads the log page by page.
+//! - [`exchange`]: the trait `Exchange`, which every operation implements.
+//! - [`changes`]: sends a queue of writes, so that each is applied exactly once. [`change`] defines a single write.
+//! - [`question`]: sends one idempotent request, such as a read.
+//! - `log_reader`: reads the log page by page.
 
 pub mod change;
 pub mod changes;

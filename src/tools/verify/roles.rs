@@ -1,23 +1,22 @@
 //! Checks that each logged event is possible in the node's role (Figure 2).
-//!
-//! A `Fact` is the payload of a log line. `Granted` and `Denied` are logged by a voter, and `Received` and `Refused` by
-//! the node that requested the vote. `AskedAgain` is a repeated request. `pre` means pre-vote, and `why` is the reason
-//! that the line gives.
 
 use crate::event::{Event, Fact, Reason, Source};
 use crate::types::{NodeId, Role};
 
-/// Returns an error message if a node in the event's role cannot log this event.
+/// Returns an error message if a node in the event's role cannot log this event. A `Fact` is the event's payload.
 pub fn check_role(event: &Event) -> Option<String> {
     use Role::{Candidate, Follower, Leader, PreCandidate};
     let valid_roles: &[Role] = match &event.fact {
         Fact::Start { .. } | Fact::HeartbeatReceived { .. } | Fact::Installed { .. } => &[Follower],
         Fact::Append { source: Source::Leader(_), .. } => &[Follower],
         Fact::Append { .. } | Fact::Replicated { .. } | Fact::HeartbeatSent { .. } => &[Leader],
+        // The requester of a vote logs the reply as `Received` or `Refused`. `pre` means pre-vote.
         Fact::VotedForItself { .. } | Fact::Received { pre: false, .. } | Fact::Refused { pre: false, .. } => {
             &[Candidate]
         }
+        // `AskedAgain` starts another round of pre-votes.
         Fact::Received { pre: true, .. } | Fact::Refused { pre: true, .. } | Fact::AskedAgain { .. } => &[PreCandidate],
+        // The voter logs `Granted`.
         Fact::Granted { pre: false, .. } => &[Follower, PreCandidate],
         Fact::State { from, .. } if event.role == Leader && *from != Candidate => {
             return Some(format!("a {from} becomes leader without an election"));
@@ -33,6 +32,7 @@ pub fn named_leader(fact: &Fact) -> Option<NodeId> {
     match fact {
         Fact::HeartbeatReceived { from } | Fact::Installed { from, .. } => Some(*from),
         Fact::Append { source: Source::Leader(leader), .. } => Some(*leader),
+        // `why` is the reason given in the line, such as `node_2 leads t3` or `leader node_1 has 5@3 there`.
         Fact::State { why, .. } | Fact::Denied { why, .. } | Fact::Truncate { why, .. } => match why {
             Reason::Leads { leader, .. } | Reason::HeardLeader { leader, .. } => Some(*leader),
             Reason::LeaderHas { leader, .. } => Some(*leader),

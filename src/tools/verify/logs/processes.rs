@@ -1,10 +1,10 @@
 //! Groups lines of log output by the process that printed them.
 //!
-//! A line ends with a mark: a checksum tag that encodes a process ID (`Life`) and a sequence number. The sequence
-//! numbers reveal the order of the lines and any gaps. A line without a valid mark is unverified: it keeps its position
-//! in the file and cannot prove a violation.
+//! A line ends with a mark: a checksum tag that encodes a process ID and a sequence number. The sequence numbers reveal
+//! the order of the lines and any gaps. A line without a valid mark is unverified: it keeps its position in the file
+//! and cannot prove a violation.
 //!
-//! A `Hole` reports missing or damaged lines, and a `Fact` is the payload of a line. START is a process's first line.
+//! A `Fact` is the payload of a line. START is a process's first line.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,6 +20,7 @@ pub const MIN_LINES_WITHOUT_START: usize = 8;
 
 /// One line of a process's output.
 pub struct ProcessLine {
+    /// The line's location in the input files.
     pub place: FilePlace,
     pub event: Event,
     /// Whether the mark is valid.
@@ -45,7 +46,7 @@ impl ProcessLines {
         }
     }
 
-    /// Returns the terms of the first and last lines. The next process on this disk cannot start at a lower term.
+    /// Returns the terms of the first and last lines. The next process on this disk cannot start below the last term.
     pub fn terms(&self) -> (Term, Term) {
         let term = |line: Option<&ProcessLine>| line.map_or(0, |line| line.event.term);
         (term(self.lines.first()), term(self.lines.last()))
@@ -73,7 +74,7 @@ struct Position {
     is_guess: bool,
 }
 
-/// Groups `items` by process. Also returns the holes and the number of duplicates.
+/// Groups `items` by process. Also returns the holes (missing or damaged lines) and the number of duplicates.
 pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
     let (mut placements, marked_count, duplicates) = place_verified(&items);
     keep_one_parse(&items, &mut placements);
@@ -92,6 +93,7 @@ pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
 /// number of processes and the number of duplicates.
 fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
+    // A `Life` is the process ID in a mark.
     let mut by_process: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (index, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
