@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The number of entries per second that are logged individually. This is also the burst size.
 const ENTRIES_PER_SECOND: u64 = 100;
 
-/// A token bucket. Each individually logged entry costs one token. Interactive use never empties it.
+/// A token-bucket rate limiter. Each individually logged entry costs one token. Interactive use never empties it.
 #[derive(Clone, Debug)]
 pub struct Pace {
     tokens: u64,

@@ -9,12 +9,11 @@ use crate::types::{EntryId, NodeId, Term};
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
 /// its text. The texts never quote error messages of the operating system, which differ between machines.
 ///
-/// In the fields, `quiet` is the time since the last contact with the leader (for a leader, with a majority), and
-/// `size` is the number of nodes in the cluster. A *disk* is a node's data directory. Its id is recorded in the
-/// replicated log, so that a loss of data is noticed.
+/// In the fields, `size` is the number of nodes in the cluster. A *disk* is a node's data directory. Its id is recorded
+/// in the replicated log, so that a loss of data is noticed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// `no heartbeat for 7.411 s`
+    /// `no heartbeat for 7.411 s`. `quiet` is the time since the last contact with the leader.
     NoHeartbeat { quiet: Duration },
     /// `no majority for 1.204 s`. `since` is the time elapsed in this round of votes or pre-votes.
     NoMajority { since: Duration },
@@ -22,11 +21,12 @@ pub enum Reason {
     PreVotes { votes: usize, size: u64 },
     /// `2 of 3 votes`
     Votes { votes: usize, size: u64 },
-    /// `no majority has answered for 6.001 s`
+    /// `no majority has answered for 6.001 s`. `quiet` is the time since the leader's last contact with a majority.
     NoAnswers { quiet: Duration },
     /// `node_2 leads t3`
     Leads { leader: NodeId, term: Term },
-    /// `node_2 is at t3`. A follower that received a vote request adds `; my own timer had 1.304 s left`.
+    /// `node_2 is at t3`: that node has a higher term. A follower that received a vote request adds
+    /// `; my own timer had 1.304 s left`.
     IsAt { node: NodeId, term: Term, timer_left: Option<Duration> },
     /// `t2 is over, this is t3`. `asked` is the term of the request.
     TermIsOver { asked: Term, current: Term },
@@ -36,15 +36,15 @@ pub enum Reason {
     Voted { candidate: NodeId },
     /// `already voted for node_3 (itself)`
     VotedForItself { node: NodeId },
-    /// `its log ends at 3@1, mine at 5@2`. `its` is the candidate's last entry, and `mine` is the voter's.
+    /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`mine`).
     ShorterLog { its: EntryId, mine: EntryId },
     /// `this node's disk is not the one that the log names`. This node's own log records a different disk id for it, or
     /// its readmission is still pending.
     OtherDisk,
     /// `this node's disk is new, node_2 knows another one`. That peer remembers an earlier disk of this node.
     NewDisk { peer: NodeId },
-    /// `this node came back in t4 with a new disk, it votes in later terms only`. The node has lost its record of the
-    /// votes that it cast up to that term.
+    /// `this node came back in t4 with a new disk, it votes in later terms only`. The node was readmitted in `term`,
+    /// and has lost its record of the votes that it cast until then.
     CameBack { term: Term },
     /// `leader node_1 has 5@3 there`
     LeaderHas { leader: NodeId, entry: EntryId },

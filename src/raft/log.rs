@@ -104,7 +104,8 @@ impl Log {
         self.entries.range(positions)
     }
 
-    /// Returns the first entry with the same term as the one at `index`, but not one before the base (§5.3).
+    /// Returns the first entry after the base that has the same term as the entry at `index` (§5.3). If `index` is the
+    /// base, returns the base.
     pub fn first_of_term_at(&self, index: Index) -> EntryId {
         let term = self.id(index).map_or(0, |id| id.term);
         let position = self.entries.partition_point(|entry| entry.id.term < term);

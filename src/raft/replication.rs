@@ -1,7 +1,7 @@
 //! Log replication (§5.3, §5.4.2): the AppendEntries RPC, applying committed entries, and the rules for leaders.
 //!
-//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. Its state is in `state.rs`, and
-//! `self.config.rules` are the conditions in `rules.rs`. "Extension" marks what is not in the paper.
+//! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The figure's variables are in
+//! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
 //!
 //! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
 //! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
@@ -15,7 +15,7 @@ use crate::types::{Command, Entry, EntryId, Index, NodeId, Token};
 
 // Figure 2: AppendEntries RPC, receiver implementation.
 impl Raft {
-    /// `prev` is prevLogIndex and prevLogTerm. `round` is only repeated in the reply, for reads (`reads.rs`).
+    /// `prev` is prevLogIndex and prevLogTerm. The reply echoes `round`, which the leader needs for reads (`reads.rs`).
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
         let last_new_index = request.last_index();
@@ -24,6 +24,7 @@ impl Raft {
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
         // 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm."
+        //    `keeps_prefix` is this consistency check.
         if !self.config.rules.keeps_prefix(prev, self.log.id(prev.index)) {
             return self.send_rejected(leader, prev, round);
         }
@@ -80,7 +81,7 @@ impl Raft {
     ///
     /// The raft loop owns the state machine, and applies `ready.committed` before the next step.
     pub(super) fn apply_committed(&mut self) {
-        // After a restart, millions of entries may be due. A step applies at most `window.applied`, to stay short.
+        // After a restart, millions of entries may be due. To keep a step short, `window.applied` limits their number.
         let (first, last) = (self.last_applied + 1, self.commit_index().min(self.last_applied + self.window.applied));
         self.report_committed(last);
         if first > last {
@@ -117,7 +118,7 @@ impl Raft {
     pub(super) fn propose(&mut self, token: Token, command: Command) {
         let id = EntryId::new(self.log.last().index + 1, self.current_term());
         let State::Leader(leader) = &mut self.state else { return self.redirect_to_leader(token) };
-        // Extension (`leader.rs`): the number and size of uncommitted entries are limited.
+        // Extension (`leader.rs`): the number of uncommitted entries and their size in bytes (`weight`) are limited.
         if !leader.add_pending_write(id.index, token, command.weight()) {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
@@ -192,13 +193,15 @@ impl Raft {
         if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {
             return;
         }
-        // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, ask it once more first.
+        // Extension (`damaged_follower.rs`): if the follower once acknowledged `prev`, this rejection may be stale. The
+        // leader then repeats the request to confirm it.
         if !self.confirm_rejection(follower, prev, round) {
             return;
         }
         // The hint decrements nextIndex by a whole term, instead of by one entry (§5.3). `replicate` then retries.
         let last_of_term = match conflict {
             Conflict::Term(first) => self.log.last_of_term(first.term),
+            // The follower has no entry at `prev`.
             Conflict::Lacks(_) => None,
         };
         let next_index = self.config.rules.next_index(conflict, last_of_term);

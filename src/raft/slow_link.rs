@@ -1,4 +1,4 @@
-//! Extension: messages that take longer than an election timeout to arrive. The Raft paper assumes they do not (§5.6).
+//! Extension: tolerates messages that take longer than an election timeout to arrive, which the paper rules out (§5.6).
 //!
 //! On a slow link, a long AppendEntries delays the heartbeats behind it. The follower would start an election, and the
 //! leader would step down. To prevent both, a partly received message resets the follower's election timer, and the

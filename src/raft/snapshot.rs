@@ -4,9 +4,7 @@
 //! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
 //! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
 //!
-//! That reply is `Body::SnapshotTaken`, and `through` is its byte count. The log's *base* is the last entry in this
-//! node's snapshot. `sum` is the checksum of the log up to an entry, and `chain_entry` extends it by one entry. A
-//! `Fact` is the content of a line that the node prints.
+//! The log's *base* is the last entry in this node's snapshot. A `Fact` is the content of a line that the node prints.
 
 use std::sync::Arc;
 
@@ -30,7 +28,7 @@ impl Raft {
         }
     }
 
-    /// Removes the entries that this node's snapshot covers from a request, and advances its `prev` and checksum.
+    /// Strips a request of the entries that this node has already compacted, and advances its `prev` and checksum.
     pub(super) fn skip_compacted_entries(&self, request: &mut AppendEntries) {
         let base = self.log.base();
         if request.prev.index >= base.index {
@@ -39,9 +37,10 @@ impl Raft {
         let count = request.entries.len().min((base.index - request.prev.index) as usize);
         let skipped: Vec<Entry> = request.entries.drain(..count).collect();
         (request.prev, request.checksum) = match skipped.last().filter(|last| last.id.index == base.index) {
+            // `chain_entry` extends the log's running checksum by one entry.
             Some(last) => (last.id, request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry))),
-            // The request ends inside the snapshot. Only an older version of this program gets here, because it sends
-            // no checksum. `check_for_divergence` has rejected such a request if it has one.
+            // The request ends inside the snapshot. It must come from an older release, which sends no checksum: with a
+            // checksum, `check_for_divergence` would have rejected it.
             None => (base, None),
         };
     }
@@ -83,6 +82,7 @@ impl Raft {
             }
             _ => 0,
         };
+        // Despite its name, `SnapshotTaken` acknowledges chunks: it reports the number of bytes stored so far.
         self.send(from, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
-/// The time after which a running sync stops blocking the client requests `status`, `session` and `faults`. From then
-/// on, they are answered without the raft loop.
+/// How long a `status`, `session` or `faults` request waits for a disk sync. Once the sync has run for this long, such
+/// requests are answered without the raft loop.
 pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

@@ -1,10 +1,7 @@
 //! Tests for parsing a node's command line and environment.
-//!
-//! `read` returns a `Wanted`, the action that the command line requests: run a node, or print a text. `Settings::summary`
-//! returns the settings that a node prints at startup. The setting `stop_with_stdin` makes a node exit when its
-//! standard input is closed.
 use super::*;
 
+/// Returns the requested action (`Wanted`): run a node, or print a text.
 fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<Wanted, String> {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
     read(&args, |name| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string()))

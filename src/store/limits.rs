@@ -11,8 +11,8 @@ pub const MAX_LIST_BYTES: usize = 1024 * 1024;
 pub const MAX_LIST_VALUES: usize = 64 * 1024;
 /// The maximum number of keys.
 pub const MAX_KEYS: usize = 64 * 1024;
-/// The maximum estimated memory for all keys and their lists (64 MiB). A key counts as its length plus
-/// `KEY_OVERHEAD_BYTES`, and a string as its length plus `VALUE_BYTES`.
+/// The maximum estimated memory for all keys and their lists (64 MiB). Each key and each string counts as its length
+/// plus a fixed overhead: `KEY_OVERHEAD_BYTES` for a key, and `types::VALUE_BYTES` for a string.
 pub const MAX_KEPT_BYTES: usize = 64 * 1024 * 1024;
 /// The estimated memory per key besides its text: the map entry, the list header, and allocator overhead.
 pub(super) const KEY_OVERHEAD_BYTES: usize = 192;

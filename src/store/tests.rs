@@ -1,7 +1,7 @@
 //! Tests of the state machine: writes, size limits, pagination and client sessions.
 //!
-//! A *session* numbers a client's requests, so that the store can recognize retries. In its id, `born` is a log index
-//! that precedes the session's first request. The *lab's log* is the append-only list under the key `log`.
+//! A *session* numbers a client's requests, so that the store can recognize retries. The *lab's log* is the append-only
+//! list under the key `log`.
 
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};
@@ -52,6 +52,7 @@ impl Fixture {
         let values = values.iter().map(|value| (*value).into()).collect();
         self.apply(Command::Write {
             session,
+            // `plain` would select the quoting of the first release.
             write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }),
         })
     }
@@ -83,6 +84,7 @@ fn ok(index: Index) -> Applied {
 #[test]
 fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     let mut fixture = Fixture::default();
+    // `born` is the log index at which a session's id was issued.
     let clients: Vec<ClientId> = (0..MAX_SESSIONS as u64).map(|nonce| ClientId { born: 0, nonce }).collect();
     for client in &clients {
         fixture.append(*client, 1);
@@ -325,11 +327,13 @@ fn rejected_append_consumes_its_sequence_number() {
     assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "despite free space");
     assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Repeated(_)));
     assert_eq!(fixture.list("a").map(|(values, _)| values), Some(owned(&["y"])));
+    // A session caches `SESSION_ANSWERS` results, so these requests evict the first result.
     for seq in 3..3 + SESSION_ANSWERS as u64 {
         fixture.append(client, seq);
     }
     let forgotten = fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]);
     assert_eq!(forgotten, Applied::Forgotten, "the cached result was dropped");
+    // `full` lists the cached writes that were rejected for lack of space.
     assert!(fixture.store.session_states()[&client].full.is_empty());
 }
 

@@ -1,6 +1,4 @@
 //! Converts UTF-16 input to UTF-8. Windows PowerShell writes UTF-16 when output is redirected to a file with `>`.
-//!
-//! [`Utf8`] is the converting reader, named after its output. [`in_utf8`] applies it only if the input is UTF-16.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
@@ -22,7 +20,8 @@ impl ByteOrder {
     }
 }
 
-/// Wraps `input` so that it is converted to UTF-8 if it starts with a UTF-16 byte order mark. I/O errors are passed on.
+/// Returns a reader that yields `input` in UTF-8. It converts only if `input` starts with a UTF-16 byte order mark. I/O
+/// errors are passed on.
 pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     let mut input = BufReader::new(input);
     match input.fill_buf().ok().and_then(ByteOrder::of) {

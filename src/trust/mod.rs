@@ -11,11 +11,13 @@
 //! untrusted process change no persistent state. The process is sent a *refusal* that names the registered disk, and is
 //! forgotten when its connection closes.
 //!
-//! **Readmission.** A Readmit entry registers a new disk in place of a lost one. It is committed by a majority that
-//! excludes the affected node. That majority has every committed entry, and a candidate without the Readmit can no
-//! longer win. While the entry is uncommitted, a node that has it trusts neither the new disk nor the old one (the old
-//! one might still be restored). Once it is committed, the new disk is trusted, but its votes count only in later
-//! terms. The `since` of a disk is the id of its Readmit entry, or zero if there is none.
+//! **Readmission.** A Readmit entry registers a new disk in place of a lost one. It must be committed by a majority of
+//! the cluster without the affected node. The lost data then no longer matters: each node of that majority has all
+//! earlier entries, and no candidate that lacks the Readmit can win.
+//!
+//! While the Readmit is uncommitted, a node that has it trusts neither the new disk nor the old one (the old one might
+//! still be restored). Once it is committed, the new disk is trusted, but its votes count only in later terms. A disk's
+//! `since` field is the id of its Readmit entry, or zero if there is none.
 //!
 //! Like the `raft` module that calls it, this module does no I/O.
 
@@ -49,26 +51,26 @@ pub struct Trust {
     last_hello: BTreeMap<NodeId, Hello>,
 }
 
-/// Whether the sender of a message is trusted. Returned by [`Trust::check_sender`].
+/// The result of [`Trust::check_sender`]: whether the sender of a message is trusted.
 #[derive(Debug)]
 pub enum Standing {
     /// The sender is trusted.
     Trusted,
     /// The sender is trusted, and replaces an earlier process of that node. Replies to the earlier one must be dropped.
     Replaced,
-    /// The sender is not trusted. `complaint` is an error message for the caller to log. `refuse` is the sender's
-    /// registered disk, which the caller sends back in a refusal. Either step is skipped if its field is `None`.
+    /// The sender is not trusted. The caller logs the error message `complaint`, if any. If `refuse` is set, the caller
+    /// also sends a refusal with that disk id, which is the one registered for the sender.
     Untrusted { complaint: Option<String>, refuse: Option<DiskId> },
 }
 
 /// The outcome of a readmit request.
 #[derive(Debug)]
 pub enum Readmission {
-    /// The node can be readmitted with this disk.
+    /// The request is accepted: readmit the node with this disk.
     With(DiskId),
     /// This node is not the leader, so the client must be redirected.
     AskLeader,
-    /// There is nothing to do: the node is already trusted, or is not connected.
+    /// The node needs no readmission, because its messages are not being refused: it is trusted, or not connected.
     NotRefused,
     /// The node cannot be readmitted, for the given reason.
     Cannot(String),
@@ -107,6 +109,7 @@ impl Trust {
     /// has arrived, or if the message is still incomplete.
     pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
         let node = from.node;
+        // `shown_term` is the latest term in which, judging by the message, the sender has a log entry.
         let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::shown_term), log) else {
             self.untrusted.remove(&node);
             let prev = self.last_hello.get(&node).copied();
@@ -166,6 +169,7 @@ impl Trust {
         if self.self_distrust_reason(log).is_some() {
             return Err(Reason::OtherDisk);
         }
+        // A peer's refusal stops this node from voting only while it has no cluster id (see `on_refusal`).
         let honors_refusals = self.rules.believes_refusal(self.identity.cluster.is_some());
         if let Some(peer) = self.refused_by.first().filter(|_| honors_refusals) {
             return Err(Reason::NewDisk { peer: *peer });
@@ -355,10 +359,10 @@ impl Trust {
         // The sender may learn before this node that its Readmit is committed, and then says so in its hello. Ignore
         // this if the sender has no cluster id, because such a sender has no committed entries.
         let claimed_readmit = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
-        // A pending Readmit is also resolved if the sender has an entry of a later term. A sender with the uncommitted
-        // Readmit in its log would distrust itself, so this sender's log lacks it. A log with a later term lacks it
-        // only if it was never committed. This node must then accept the sender's messages, or it would keep the stale
-        // Readmit forever.
+        // A sender with an entry from a later term shows that the pending Readmit will never be committed. If the
+        // Readmit were in the sender's log, the sender would distrust itself. And a committed Readmit would be in every
+        // log that reaches a later term. This node must accept such a sender, or it would keep the stale Readmit
+        // forever.
         let is_resolved = |readmit: EntryId| claimed_readmit >= readmit || log_term > readmit.term;
         if self.pending_readmit_id(hello.node, log).is_some_and(|readmit| !is_resolved(readmit)) {
             return Some(Distrust::BeingReadmitted);
@@ -378,7 +382,7 @@ impl Trust {
         (self.pending_readmit_id(node, log).is_some() || is_unaware).then_some(Distrust::BeingReadmitted)
     }
 
-    /// Returns `NotNamed` if no committed entry has registered the node's disk yet.
+    /// Returns `NotNamed` ("not registered") if no committed entry has registered the node's disk yet.
     fn unregistered_reason(&self, node: NodeId) -> Option<Distrust> {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
     }

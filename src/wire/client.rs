@@ -66,7 +66,7 @@ pub enum Request {
     Get { key: Arc<str>, from: u64, local: bool },
     /// Reads a page of keys in byte order, starting at `from`.
     Keys { from: Option<Arc<str>>, local: bool },
-    /// Accepts a node again that has lost its data and restarted with a new data directory. Until then, its peers
+    /// Lets a node rejoin after it has lost its data and restarted with a new data directory. Until then, its peers
     /// ignore it.
     Readmit { node: NodeId },
     /// Requests an id for a new session.
@@ -101,8 +101,8 @@ impl Request {
         matches!(self, Request::Append { .. } | Request::Write { .. } | Request::Readmit { .. } | Request::Fault(_))
     }
 
-    /// Returns true for a linearizable read. Only the leader can serve one, because the response must reflect every
-    /// write committed before the request.
+    /// Returns true for a linearizable read, but not for a `local` one. Only the leader can serve a linearizable read,
+    /// because the response must reflect every write committed before the request.
     pub fn is_read(&self) -> bool {
         matches!(
             self,
@@ -120,6 +120,7 @@ impl Request {
     pub fn decode(line: &str) -> Result<Request, TextError> {
         let tokens = &mut Tokens::new(line);
         let command = tokens.kind();
+        // Prefix error messages with the command.
         tokens.about(command);
         let request = Request::take_fields(command, tokens)?;
         tokens.end().map(|()| request)
@@ -373,8 +374,9 @@ impl Answer {
     pub fn decode(line: &str) -> Result<Answer, TextError> {
         let mut tokens = Tokens::new(line);
         let first = tokens.peek();
+        // Prefix error messages with the first word.
         tokens.about(first);
-        // An entry's line starts with its id instead of a keyword.
+        // A log entry's line starts with its id, such as `2@1`, instead of a keyword.
         let kind = if real_id(first).is_some() { "" } else { tokens.word("an answer")? };
         tokens.fields_by_name();
         Answer::take_fields(kind, &mut tokens)

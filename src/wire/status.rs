@@ -100,6 +100,7 @@ impl NodeStatus {
     /// Returns true if the node reports that its log conflicts with the leader's.
     #[doc(hidden)]
     pub fn has_conflicting_log(&self) -> bool {
+        // A node reports such a conflict by listing itself with the reason `OtherCluster`.
         self.distrusts_itself_for(Distrust::OtherCluster.name())
     }
 
@@ -114,7 +115,8 @@ impl NodeStatus {
     }
 }
 
-// Each row has a type, a description of its format for error messages, an encoder, and a parser.
+// The formats of the field values, each one word on the wire. Each row has a type, a description of its format for
+// error messages, an encoder, and a parser.
 impl_word! {
     Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
         |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),

@@ -27,8 +27,8 @@ pub const NO_SLOT_MESSAGE: &str = "too many active client connections";
 pub struct ClientBudgets {
     /// Memory for reading long lines.
     pub line_memory: Arc<Budget>,
-    /// Limits the replies (pages) in flight for reads of this node's local state. These reads have their own permits,
-    /// so that reads waiting for a majority cannot block them.
+    /// Limits the replies in flight for local reads. These reads have their own permits, so that reads waiting for a
+    /// majority cannot block them.
     pub local_read_permits: Arc<Permits>,
     /// Limits the replies in flight for reads that a majority must confirm.
     pub quorum_read_permits: Arc<Permits>,
@@ -36,6 +36,7 @@ pub struct ClientBudgets {
 
 impl ClientBudgets {
     pub fn new() -> Arc<ClientBudgets> {
+        // Each reply to a read is one page of results, and takes one permit.
         let (local_read_permits, quorum_read_permits) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
         let line_memory = Budget::new(CLIENT_LINE_BYTES);
         Arc::new(ClientBudgets { line_memory, local_read_permits, quorum_read_permits })

@@ -46,13 +46,14 @@ impl Claim {
             Word::Entry(id) => ("$", id.to_string()),
             Word::Text(text) => ("$", quote(text)),
             Word::Term(term) => ("t", format!("t{term}")),
+            // `kind` returns "node_1" for any node name.
             Word::Other(other) => (if word.kind() == "node_1" { "%" } else { other }, other.clone()),
         });
         let (pattern, values): (Vec<&str>, Vec<String>) = pairs.unzip();
         let Some((_, phrase)) = PHRASES.iter().find(|(key, _)| *key == pattern.join(" ")) else {
             return format!("{subject} logged {}{term_suffix}", values.join(" "));
         };
-        // Replace each placeholder in the phrase with the claim's word at the same placeholder in the pattern.
+        // Fill each `$` or `%` in the phrase with the word of the claim that matched it in the pattern.
         let position_of = |word| pattern.iter().position(|kind| *kind == word && ["$", "%"].contains(kind));
         let phrase: Vec<&str> = phrase.split(' ').map(|word| position_of(word).map_or(word, |i| &values[i])).collect();
         format!("{subject} {}{term_suffix}", phrase.join(" "))

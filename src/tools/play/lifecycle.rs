@@ -1,9 +1,8 @@
 //! Starts, connects, crashes and restarts simulated nodes.
 //!
-//! A *story*, a script that a user writes, runs the cluster in `automatic` mode: connections open and close by
+//! A *story* is a script that a user writes. It runs the cluster in `automatic` mode: connections open and close by
 //! themselves, and faults are logged. Most tests leave this mode off. A *hello* is the handshake on a connection. It
-//! includes the id of the sender's disk, so that peers notice when a node has lost its data. [`TraceItem::Move`] counts
-//! an action towards the user's score.
+//! includes the id of the sender's disk, so that peers notice when a node has lost its data.
 
 use std::time::Duration;
 
@@ -89,6 +88,7 @@ impl VirtualCluster {
 
     /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
+        // A story's score counts the user's moves, such as restarts and crashes.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
         self.exchange_hellos(id)?;
@@ -120,7 +120,8 @@ impl VirtualCluster {
         live_links.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.disconnect(link))
     }
 
-    /// Returns the uncut links between `id` and other running nodes. Empty unless the cluster is in `automatic` mode.
+    /// Returns the uncut links, as `(from, to)`, between `id` and other running nodes. Empty unless the cluster is in
+    /// `automatic` mode.
     fn live_links(&self, id: NodeId) -> Vec<Direction> {
         let is_running = |node| self.raft(node).is_some();
         let is_usable = |link: &Direction| is_running(link.0) && is_running(link.1) && !self.cuts.contains(link);

@@ -26,6 +26,7 @@ impl VirtualCluster {
         }
         let mut line = String::new();
         peer::encode(message, &mut line);
+        // Sent bytes count towards the story's limit on computation.
         self.work += line.len();
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
         let (hello, id) = (self.hello(from), self.next_id());
@@ -74,7 +75,7 @@ impl VirtualCluster {
             self.work += original.line.len();
             self.in_flight.push(Envelope { id, ..original });
         }
-        // The copies were charged above. This only checks the limits on work and on messages in flight.
+        // Adds no further cost, but fails if the copies exceed the limit on computation or on messages in flight.
         self.charge(0)
     }
 

@@ -1,13 +1,11 @@
-//! A *question* is a single idempotent request, such as a read, which can safely be resent.
-//!
-//! Its reply has one or more lines. An [`Answer`] is one such line, and [`Heard`] is the result of handling it.
+//! Sends a single request that is safe to resend, such as a read, and collects the lines ([`Answer`]s) of its reply.
 
 use std::sync::Arc;
 
 use super::exchange::{Exchange, Heard, is_rejection};
 use crate::wire::client::{Answer, Request};
 
-/// A client operation that sends one request, and collects the lines of its reply.
+/// A client operation that consists of one idempotent request.
 pub struct Question {
     request: Request,
     /// Recognizes the last line of the expected reply.
@@ -63,6 +61,7 @@ impl Exchange for Question {
         self.items.clear();
     }
 
+    /// Returns the request once per connection, and marks it as sent.
     fn unsent(&mut self) -> Vec<Request> {
         if std::mem::replace(&mut self.is_sent, true) {
             return Vec::new();
@@ -71,6 +70,7 @@ impl Exchange for Question {
         vec![self.request.clone()]
     }
 
+    /// Handles one line of the reply, and returns whether the reply is complete.
     fn heard(&mut self, answer: Answer) -> Heard<Page> {
         if string(&answer).is_some() {
             self.items.push(answer);
@@ -85,7 +85,7 @@ impl Exchange for Question {
     }
 
     fn may_be_committed(&self) -> bool {
-        // Only `readmit`, which accepts a node again after it has lost its disk, appends an entry to the log.
+        // Of the requests that are sent this way, only `readmit` appends an entry to the log.
         matches!(self.request, Request::Readmit { .. }) && self.unanswered_copies > 0
     }
 }

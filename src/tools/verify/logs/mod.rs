@@ -6,7 +6,9 @@
 //! therefore be detected, and the order in the file does not matter. Prefixes and colours are stripped. Duplicates and
 //! output from other programs are counted and skipped.
 //!
-//! [`LogReader`] parses files into [`Logs`], and [`judge()`] checks them. [`LiveJudge`] checks lines as they arrive.
+//! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines. [`judge()`]
+//! checks the logs, and returns a [`Judgement`] with one [`Verdict`] per property. [`Broken`] describes a violation.
+//! [`LiveJudge`] checks lines as they arrive.
 
 mod clusters;
 mod encoding;
