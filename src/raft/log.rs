@@ -258,7 +258,7 @@ mod tests {
 
     /// An installation rewrites the entries after the snapshot, so a batch from before it does not make them durable.
     #[test]
-    fn installed_snapshot_is_durable_with_its_own_batch() {
+    fn entries_kept_after_an_install_need_a_new_sync() {
         for (last, kept_count) in [(EntryId::new(2, 1), 1), (EntryId::new(2, 2), 0), (EntryId::new(9, 2), 0)] {
             let mut log = Log::default();
             for index in 1..=3 {
