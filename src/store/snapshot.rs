@@ -335,17 +335,17 @@ fn read_session(tokens: &mut Tokens) -> Result<(ClientId, SessionState), TextErr
     tokens.literal("session")?;
     let client = tokens.value("the session")?;
     let (last_seq, last_used) = (tokens.field("last=")?, tokens.field("used=")?);
-    let (mut answers, mut full) = (VecDeque::new(), BTreeSet::new());
+    let (mut answers, mut rejected) = (VecDeque::new(), BTreeSet::new());
     while !tokens.is_empty() {
         let word = tokens.word("an answer")?;
         let id = real_id(word.strip_prefix("full=").unwrap_or(word));
         let id = id.ok_or_else(|| tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word))?;
         if word.starts_with("full=") {
-            full.insert(id.index);
+            rejected.insert(id.index);
         }
         answers.push_back(id);
     }
-    Ok((client, SessionState { last_seq, answers, full, last_used }))
+    Ok((client, SessionState { last_seq, answers, full: rejected, last_used }))
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ struct Link<C> {
 
 impl<C> Link<C> {
     /// Records a probe of the connected node, and returns true if the node should have replied to the request by now.
-    fn is_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
+    fn check_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
         // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
         // that an earlier probe saw. Such a probe does not count as progress.
         let is_syncing = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
@@ -191,8 +191,8 @@ impl<C> Route<C> {
         }
         let wake_at = match self.next_probe() {
             Some((due, index)) if due <= now => {
-                let asks_disk = self.waited(now) >= CHECK_INTERVAL;
-                return Step::Probe(self.endpoints.probe(index, now, asks_disk));
+                let asks_sync_time = self.waited(now) >= CHECK_INTERVAL;
+                return Step::Probe(self.endpoints.probe(index, now, asks_sync_time));
             }
             next => next.map_or(deadline, |(due, _)| due.min(deadline)).min(now + CHECK_INTERVAL),
         };
@@ -253,7 +253,7 @@ impl<C> Route<C> {
             }
             let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
-                .is_broken(probed, (2 * self.peak_probes).min(limit))
+                .check_broken(probed, (2 * self.peak_probes).min(limit))
                 // `Why` is the error kind of a `NoAnswer`.
                 .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
         }

@@ -59,7 +59,7 @@ pub struct LogReader {
     /// The number of skipped duplicates.
     repeated: usize,
     /// The first place where lines without marks have lost their newlines and cannot be separated.
-    run_on: Option<FilePlace>,
+    lost_newlines_at: Option<FilePlace>,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     unmarked_hashes: HashSet<u64>,
 }
@@ -141,9 +141,9 @@ impl LogReader {
     pub fn finish(self) -> Logs {
         let (processes, holes, repeated) = processes::group(self.items);
         let memberships = clusters::memberships(&processes);
-        let LogReader { files, skipped, run_on, .. } = self;
+        let LogReader { files, skipped, lost_newlines_at, .. } = self;
         let repeated = self.repeated + repeated;
-        Logs { files, skipped, repeated, run_on, ..Logs::new(processes, memberships, holes) }
+        Logs { files, skipped, repeated, run_on: lost_newlines_at, ..Logs::new(processes, memberships, holes) }
     }
 
     fn process_line(&mut self, place: FilePlace, bytes: &[u8]) {
@@ -232,7 +232,7 @@ impl LogReader {
         let Some(node) = parse_line_head(text) else { return };
         let event = Event::read(text);
         if event.is_none() && contains_second_line(text) {
-            self.run_on.get_or_insert(place);
+            self.lost_newlines_at.get_or_insert(place);
         }
         self.push_unmarked(place, node, event, text);
     }
