@@ -73,9 +73,9 @@ impl Recovery {
         let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
         let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
-        let Scanned { owner, last_batch, valid_len, unfounded, .. } = log;
+        let Scanned { owner, last_batch, valid_len, unfounded: is_base_missing, .. } = log;
         let tail_error = log.torn.take();
-        let is_incomplete = unfounded || (number > FIRST_FILE && last_batch < OPENING_BATCH);
+        let is_incomplete = is_base_missing || (number > FIRST_FILE && last_batch < OPENING_BATCH);
         if number < self.last && (is_incomplete || tail_error.is_some() || last_batch == 0) {
             let cause = tail_error.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
             let what = format!("{}; this is not an interrupted write, because wal.{} exists", cause.what, number + 1);
@@ -95,7 +95,7 @@ impl Recovery {
         if is_incomplete {
             let cause = match tail_error {
                 Some(error) => error.to_string(),
-                None if unfounded => "its snapshot is missing".to_owned(),
+                None if is_base_missing => "its snapshot is missing".to_owned(),
                 None => "the first records are missing".to_owned(),
             };
             self.recovered.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));

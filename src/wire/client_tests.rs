@@ -76,7 +76,7 @@ const ANSWERS: &[&str] = &[
 
 /// The other tests use only the examples above, so each kind of line needs one. `ROWS` lists the keywords of all kinds.
 #[test]
-fn every_row_of_the_tables_has_an_example() {
+fn every_kind_of_line_has_an_example() {
     for (rows, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
         for row in rows {
             assert!(*row == "help" || examples.iter().any(|line| line.starts_with(row)), "{row}");
