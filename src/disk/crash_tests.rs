@@ -68,7 +68,7 @@ fn torn_writes(bytes: &[u8]) -> Vec<Vec<u8>> {
 
 /// Opens a directory with these files, and asserts that it matches `history` and supports appending, rotating and
 /// reopening. `base` is the last index of the expected snapshot, or 0. Returns the messages of the first startup.
-fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) -> Vec<String> {
+fn assert_opens(files: &Files, history: &History, base: u64, crash_point: &str) -> Vec<String> {
     let dir = TempDir::new();
     for (name, bytes) in files {
         fs::write(dir.0.join(name), bytes).unwrap();
@@ -94,8 +94,8 @@ fn assert_boots(files: &Files, history: &History, base: u64, crash_point: &str) 
     // Rotate, publish and reopen once more.
     let mut wal = reopened.wal;
     // `make` writes the snapshot to its temporary file.
-    let made = history.rotate(&mut wal, next).unwrap().make().unwrap();
-    wal.publish(made).unwrap().unwrap();
+    let pending = history.rotate(&mut wal, next).unwrap().make().unwrap();
+    wal.publish(pending).unwrap().unwrap();
     drop(wal);
     history.assert_recovered(&open(&dir.0, NODE, CLUSTER_SIZE).unwrap(), next);
     notes
@@ -127,12 +127,12 @@ fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &st
 /// last index of the published snapshot, or 0.
 fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
     let (mut wal, mut history) = sample_log(dir);
-    let made = history.rotate(&mut wal, 3).unwrap().make().unwrap();
+    let pending = history.rotate(&mut wal, 3).unwrap().make().unwrap();
     if published {
-        wal.publish(made).unwrap().unwrap();
+        wal.publish(pending).unwrap().unwrap();
         wait_for_files(&dir.0, &["snapshot.2", "wal.2"]);
     } else {
-        drop(made);
+        drop(pending);
     }
     history.append(&mut wal, &[entry(8, 3, "eight"), entry(9, 3, "nine")]);
     (wal, history, if published { 3 } else { 0 })
@@ -144,7 +144,7 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
         let dir = TempDir::new();
         let (mut wal, history, base) = rotated_log(&dir, published);
         let before = files(&dir.0);
-        let made = history.rotate(&mut wal, 8).unwrap().make().unwrap();
+        let pending = history.rotate(&mut wal, 8).unwrap().make().unwrap();
         let after = files(&dir.0);
         let (new_wal, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
 
@@ -155,7 +155,7 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
             let discard = assert_recovers(&crashed_files, &history, base, &crash_point);
             assert_eq!(discard == [3], variant != new_wal, "{crash_point}");
             if i % 97 == 0 || variant == new_wal {
-                let notes = assert_boots(&crashed_files, &history, base, &crash_point);
+                let notes = assert_opens(&crashed_files, &history, base, &crash_point);
                 let is_reported = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
                 assert_eq!((is_reported, notes.len()), (variant != new_wal, discard.len()), "{crash_point}: {notes:?}");
             }
@@ -163,15 +163,15 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
         // A crash while the snapshot is written.
         let rotated = with_file(&before, "wal.3", new_wal);
         for len in [0, 1, snapshot.len() / 2, snapshot.len()] {
-            assert_boots(&with_file(&rotated, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
+            assert_opens(&with_file(&rotated, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
         }
         // A crash after the rename, while the old files are deleted.
-        wal.publish(made).unwrap().unwrap();
+        wal.publish(pending).unwrap().unwrap();
         let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
         for variant in partial_deletions(&with_file(&rotated, "snapshot.3", snapshot), garbage) {
             let crash_point = format!("publish: {:?}", variant.keys());
             assert_recovers(&variant, &history, 8, &crash_point);
-            assert_boots(&variant, &history, 8, &crash_point);
+            assert_opens(&variant, &history, 8, &crash_point);
         }
     }
 }
@@ -207,21 +207,21 @@ fn rotation_after_restart_may_use_an_earlier_base() {
         if corrupt_snapshot {
             fs::write(dir.0.join("snapshot.2"), "rotten").unwrap();
         }
-        let made = history.rotate(&mut wal, base).unwrap().make().unwrap();
-        assert_eq!(made.meta(), history.snapshot(base).0);
+        let pending = history.rotate(&mut wal, base).unwrap().make().unwrap();
+        assert_eq!(pending.meta(), history.snapshot(base).0);
 
         let after = files(&dir.0);
         for state in torn_writes(&after["wal.4"]) {
             assert_recovers(&with_file(&before, "wal.4", &state), &history, 3, "rotate");
         }
-        assert_boots(&with_file(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
-        wal.publish(made).unwrap().unwrap();
+        assert_opens(&with_file(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
+        wal.publish(pending).unwrap().unwrap();
         let published =
             with_file(&with_file(&before, "wal.4", &after["wal.4"]), "snapshot.4", &after["snapshot.4.tmp"]);
         for state in
             partial_deletions(&with_file(&published, "snapshot.2", b"rotten"), &["snapshot.2", "wal.2", "wal.3"])
         {
-            assert_boots(&state, &history, base, "published");
+            assert_opens(&state, &history, base, "published");
         }
     }
 }
@@ -236,16 +236,16 @@ fn recovers_from_any_crash_during_install() {
         let mut new = old.clone();
         new.apply(&[vote(5, 2), Record::Truncate { from: 9 }, entry(9, 5, "IX"), entry(10, 5, "X")]);
         let (meta, text) = new.snapshot(10);
-        let stored = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
-        assert_eq!(stored.store().identity(), new.store(10).identity());
-        let (file, store) = wal.install(&new.opening(10), stored).unwrap();
+        let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
+        assert_eq!(incoming.store().identity(), new.store(10).identity());
+        let (file, store) = wal.install(&new.opening(10), incoming).unwrap();
         assert_eq!((file.meta(), store), (meta, new.store(10)));
         let new_wal = read_trimmed(&wal.active.path);
         assert_eq!(wal.log_bytes(), new_wal.len() as u64);
 
         // A crash while the snapshot is received.
         for chunk in chunks(meta, &text, 100) {
-            assert_boots(
+            assert_opens(
                 &with_file(&before, "received.1.tmp", &text.as_bytes()[..chunk.offset as usize]),
                 &old,
                 base,
@@ -259,7 +259,7 @@ fn recovers_from_any_crash_during_install() {
             let crashed_files = with_file(&received, "wal.3", state);
             assert_eq!(assert_recovers(&crashed_files, &old, base, &crash_point), [3], "{crash_point}");
             if i % 97 == 0 || *state == new_wal {
-                assert_boots(&crashed_files, &old, base, &crash_point);
+                assert_opens(&crashed_files, &old, base, &crash_point);
             }
         }
         // A crash after the rename, while the old files are deleted.
@@ -268,7 +268,7 @@ fn recovers_from_any_crash_during_install() {
         for state in partial_deletions(&installed, garbage) {
             let crash_point = format!("installed: {:?}", state.keys());
             assert_recovers(&state, &new, 10, &crash_point);
-            assert_boots(&state, &new, 10, &crash_point);
+            assert_opens(&state, &new, 10, &crash_point);
         }
     }
 }
@@ -280,21 +280,21 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let (mut wal, history) = sample_log(&dir);
     let before = files(&dir.0);
     let (meta, text) = history.snapshot(6);
-    let stored = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
-    wal.install(&history.opening(6), stored).unwrap();
+    let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
+    wal.install(&history.opening(6), incoming).unwrap();
     let new_wal = read_trimmed(&wal.active.path);
     for state in torn_writes(&new_wal) {
         let is_complete = state == new_wal;
         let state = with_file(&before, "wal.2", &state);
         assert_eq!(assert_recovers(&state, &history, 0, "install").is_empty(), is_complete);
     }
-    assert_boots(
+    assert_opens(
         &with_file(&with_file(&before, "wal.2", &new_wal), "received.1.tmp", text.as_bytes()),
         &history,
         0,
         "install",
     );
-    assert_boots(
+    assert_opens(
         &with_file(&with_file(&before, "wal.2", &new_wal), "snapshot.2", text.as_bytes()),
         &history,
         6,
@@ -377,7 +377,7 @@ fn flipped_bit_in_a_later_file_is_detected() {
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
     history.apply(&batch);
     let wal1 = encode_log(&OWNER, &[batch]).0;
-    let new_wal = encode_log(&OWNER, &[history.opening(1)]).0;
+    let opening = encode_log(&OWNER, &[history.opening(1)]).0;
     let before = history.0.clone();
     history.apply(&[entry(3, 1, "three")]);
     let wal2 = encode_log(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
@@ -391,20 +391,20 @@ fn flipped_bit_in_a_later_file_is_detected() {
         damaged[i] ^= 1 << (i % 8);
         // In the last batch, corruption is indistinguishable from a torn write.
         match recover(&[], &[(1, &wal1), (2, &damaged)]) {
-            Ok(recovered) => assert!(i >= new_wal.len() && recovered.log.persistent == before, "byte {i}"),
-            Err(corruption) => assert!(i < new_wal.len() && corruption.file == 2, "byte {i}: {corruption}"),
+            Ok(recovered) => assert!(i >= opening.len() && recovered.log.persistent == before, "byte {i}"),
+            Err(corruption) => assert!(i < opening.len() && corruption.file == 2, "byte {i}: {corruption}"),
         }
         match recover(&[(2, meta)], &[(2, &damaged)]) {
             Ok(recovered) => {
-                assert!(i >= new_wal.len() && recovered.log.persistent == compacted(before.clone()), "byte {i}")
+                assert!(i >= opening.len() && recovered.log.persistent == compacted(before.clone()), "byte {i}")
             }
-            Err(corruption) => assert!(i < new_wal.len() && corruption.file == 2, "byte {i}: {corruption}"),
+            Err(corruption) => assert!(i < opening.len() && corruption.file == 2, "byte {i}: {corruption}"),
         }
     }
     // If nothing follows a corrupt opening batch, it counts as a torn write. If the file's snapshot exists, however,
     // the batch must have been synced, so recovery fails.
-    for i in 0..new_wal.len() {
-        let mut damaged = new_wal.clone();
+    for i in 0..opening.len() {
+        let mut damaged = opening.clone();
         damaged[i] ^= 1 << (i % 8);
         let recovered = recover(&[], &[(1, &wal1), (2, &damaged)]).unwrap();
         assert_eq!((recovered.discard, recovered.log.persistent), (vec![2], before.clone()), "byte {i}");

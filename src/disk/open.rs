@@ -181,9 +181,10 @@ fn write_and_sync(file: &mut File, path: &Path, offset: u64, bytes: &[u8]) -> Re
 /// later writes. Returns messages for the operator about the removed files. An incomplete WAL file gets no message
 /// here, because `recovered.torn` already has one.
 fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Vec<String>, DiskError> {
-    let newest = recovered.snapshot.unwrap_or(FIRST_FILE);
-    let (replaced, incomplete): (Vec<u64>, Vec<u64>) = recovered.discard.iter().partition(|number| **number < newest);
-    let snapshots = files.snapshots.iter().copied().filter(|number| *number < newest).map(snapshot_name);
+    let first_kept = recovered.snapshot.unwrap_or(FIRST_FILE);
+    let (replaced, incomplete): (Vec<u64>, Vec<u64>) =
+        recovered.discard.iter().partition(|number| **number < first_kept);
+    let snapshots = files.snapshots.iter().copied().filter(|number| *number < first_kept).map(snapshot_name);
     let mut replaced: Vec<String> = snapshots.chain(replaced.into_iter().map(wal_name)).collect();
     replaced.sort();
 
@@ -203,7 +204,7 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
              stop all nodes, empty their data directories, and copy the backup again",
             dir.display(),
             replaced.join(", "),
-            snapshot_name(newest)
+            snapshot_name(first_kept)
         )
     });
     Ok(temp_notes.chain(warning).collect())
