@@ -183,7 +183,7 @@ impl Watcher {
             let mut connection = Connection::open(&self.address, timeout).map_err(|why| {
                 // The node may start only now: then its first lines are new, too.
                 (self.past, self.last_responder) = (true, self.node);
-                why.then_at(&self.address)
+                why.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
                 Answer::Error { code: ErrorCode::BadRequest, .. } if past => (past, marks) = (marks, false),

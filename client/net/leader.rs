@@ -208,13 +208,17 @@ impl ClusterConnection {
 
 fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
     let open = || {
-        connect(&probe.address, probe.limit()).map(|(connection, status)| Probed { connection, status, syncing: None })
+        connect(&probe.address, probe.timeout()).map(|(connection, status)| Probed {
+            connection,
+            status,
+            syncing: None,
+        })
     };
     let mut probed = open()?;
     if !probe.asks_disk {
         return Ok(probed);
     }
-    match probed.connection.request(&Request::Disk, probe.limit()) {
+    match probed.connection.request(&Request::Disk, probe.timeout()) {
         Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
         Err(error) if error.why == Why::Silent => Err(error),
         // An older node does not know the request, and closes the connection.

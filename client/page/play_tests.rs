@@ -91,7 +91,7 @@ fn each_claim_of_the_stories_holds() {
         let plain = if lab.contains('=') { lab.to_string() } else { format!("{lab} pre-vote=off") };
         for text in [text.to_string(), text.replacen(lab, &plain, 1)] {
             let run = play::story(&text);
-            assert_eq!((&run.wrong, run.broken()), (&None, Vec::new()), "{name}");
+            assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()), "{name}");
             claims += run.lines.iter().filter(|line| matches!(line.said, Said::Claim { .. })).count();
         }
     }
@@ -104,7 +104,7 @@ fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() 
     let until_question = story.split_once("\n? ").expect("it asks").0;
     let run =
         play::story(&format!("{until_question}\n{}", alternative_ending("figure8").expect("it has another ending")));
-    assert_eq!((&run.wrong, run.broken()), (&None, Vec::new()));
+    assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()));
     for (name, text) in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
         assert!(VirtualNodes.play(text).to_string().contains(r#""lesson":null"#), "{name} is not solved yet");
@@ -184,7 +184,7 @@ fn the_manual_has_all_commands() {
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for property in Property::ALL {
-        let row = format!("| `{}` | {property} |", property.short());
+        let row = format!("| `{}` | {property} |", property.short_name());
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for is_client in [false, true] {

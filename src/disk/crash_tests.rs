@@ -238,7 +238,7 @@ fn recovers_from_any_crash_during_install() {
         let (meta, text) = new.snapshot(10);
         let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
         assert_eq!(incoming.store().identity(), new.store(10).identity());
-        let (file, store) = wal.install(&new.opening(10), incoming).unwrap();
+        let (file, store) = wal.install(&new.opening_records(10), incoming).unwrap();
         assert_eq!((file.meta(), store), (meta, new.store(10)));
         let new_wal = read_trimmed(&wal.active.path);
         assert_eq!(wal.log_bytes(), new_wal.len() as u64);
@@ -281,7 +281,7 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let before = files(&dir.0);
     let (meta, text) = history.snapshot(6);
     let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
-    wal.install(&history.opening(6), incoming).unwrap();
+    wal.install(&history.opening_records(6), incoming).unwrap();
     let new_wal = read_trimmed(&wal.active.path);
     for state in torn_writes(&new_wal) {
         let is_complete = state == new_wal;
@@ -308,7 +308,7 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
     history.apply(&batch);
     let wal1 = encode_log(&OWNER, std::slice::from_ref(&batch)).0;
-    let opening = history.opening(2);
+    let opening = history.opening_records(2);
     let wal2 = encode_log(&OWNER, std::slice::from_ref(&opening)).0;
     let (meta, _) = history.snapshot(2);
     let assert_rejected =
@@ -377,10 +377,10 @@ fn flipped_bit_in_a_later_file_is_detected() {
     let batch = vec![vote(1, 1), entry(1, 1, "one"), entry(2, 1, "two")];
     history.apply(&batch);
     let wal1 = encode_log(&OWNER, &[batch]).0;
-    let opening = encode_log(&OWNER, &[history.opening(1)]).0;
+    let opening = encode_log(&OWNER, &[history.opening_records(1)]).0;
     let before = history.0.clone();
     history.apply(&[entry(3, 1, "three")]);
-    let wal2 = encode_log(&OWNER, &[History(before.clone()).opening(1), vec![entry(3, 1, "three")]]).0;
+    let wal2 = encode_log(&OWNER, &[History(before.clone()).opening_records(1), vec![entry(3, 1, "three")]]).0;
     let (meta, _) = history.snapshot(1);
     let compacted = |mut log: Persistent| {
         log.compact(meta.last, meta.sum);

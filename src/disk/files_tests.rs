@@ -59,7 +59,7 @@ impl History {
 
     /// Builds the first records of a new log file, like [`crate::raft::Raft::opening_records`]: the base at
     /// `index`, and all state after it.
-    pub(super) fn opening(&self, index: u64) -> Vec<Record> {
+    pub(super) fn opening_records(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;
         let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.checksum(index) };
         let mut records = vec![base, Record::Vote { term: *current_term, voted_for: *voted_for }];
@@ -70,7 +70,7 @@ impl History {
 
     /// Rotates the log, with the entry at `index` as the new base. Returns the job whose `make` writes the snapshot.
     pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
-        wal.rotate(&self.opening(index), self.store(index))
+        wal.rotate(&self.opening_records(index), self.store(index))
     }
 
     /// Returns the state machine after applying the entries up to `index`.
@@ -231,7 +231,7 @@ fn publish_returns_an_outdated_snapshot() {
     let job = history.rotate(&mut wal, 3).unwrap();
     history.apply(&[entry(8, 3, "eight")]);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(8));
-    wal.install(&history.opening(8), stored).unwrap();
+    wal.install(&history.opening_records(8), stored).unwrap();
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
     let temp_file = job.make().unwrap();
@@ -343,7 +343,7 @@ fn any_failure_closes_the_log_permanently() {
         fs::create_dir(dir.0.join("snapshot.2")).unwrap();
         let error = if is_install {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
-            wal.install(&history.opening(7), stored).unwrap_err()
+            wal.install(&history.opening_records(7), stored).unwrap_err()
         } else {
             let temp_file = history.rotate(&mut wal, 5).unwrap().make().unwrap();
             wal.publish(temp_file).unwrap_err()
@@ -358,7 +358,7 @@ fn any_failure_closes_the_log_permanently() {
     let (mut wal, history) = sample_log(&dir);
     let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
     fs::create_dir(dir.0.join("wal.2")).unwrap();
-    wal.install(&history.opening(7), stored).unwrap_err();
+    wal.install(&history.opening_records(7), stored).unwrap_err();
     assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2"]));
 }
 
@@ -373,7 +373,7 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
             let batch: Vec<Record> = (last - 3..=last).map(|index| entry(index, 1, &text)).collect();
             history.append(&mut wal, &batch);
             // The snapshot job is dropped, so all log files are kept.
-            wal.rotate(&history.opening(last - 2), Store::new()).unwrap();
+            wal.rotate(&history.opening_records(last - 2), Store::new()).unwrap();
         }
         drop(wal);
         let start = work_time();

@@ -103,7 +103,7 @@ pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;
     // Prefix error messages with the record's keyword.
-    tokens.about(kind);
+    tokens.set_context(kind);
     if kind == "node" {
         read_owner(tokens).map(WalLine::Owner)
     } else {

@@ -21,7 +21,7 @@ pub enum EntryText {
     Text(Arc<str>),
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
-    /// Any other command, formatted in full by [`Command::words`], such as `put "a" "cat"`.
+    /// Any other command, formatted in full by [`Command::display_text`], such as `put "a" "cat"`.
     Words(String),
     /// A write to the key/value store that is too long to show: its kind, key, number of values, and total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
@@ -57,7 +57,7 @@ impl EntryText {
                 values: write.values.len(),
                 bytes: write.bytes(),
             },
-            command => EntryText::Words(command.words()),
+            command => EntryText::Words(command.display_text()),
         }
     }
 }

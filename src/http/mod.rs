@@ -146,7 +146,7 @@ impl Head {
     }
 
     /// Returns an upper bound on the size of the body.
-    pub fn longest_body(&self) -> usize {
+    pub fn max_body_len(&self) -> usize {
         match self.framing {
             Framing::Length(length) => length,
             Framing::Chunked => MAX_BODY,

@@ -25,7 +25,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
             continue;
         };
         let stream = Arc::new(stream);
-        let Some(slot) = slots.take_soon(&stream, SLOT_TIMEOUT) else {
+        let Some(slot) = slots.wait_for_slot(&stream, SLOT_TIMEOUT) else {
             let reason = format!("too many active connections (limit {MAX_CONNECTIONS}); try again later");
             let _ = reject_unavailable(&stream, &**service, reason);
             continue;
@@ -82,7 +82,7 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
     }
     let head = input.read_head()?;
     let disconnected = |_| ReadError::Closed;
-    let (admission, has_body) = (service.admit(&head), head.longest_body() > 0);
+    let (admission, has_body) = (service.admit(&head), head.max_body_len() > 0);
     // The body of a rejected request stays unread, so the connection cannot be used for another request.
     let mut close = head.wants_close() || (admission.is_err() && has_body);
     let mut response = match admission {

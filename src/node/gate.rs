@@ -8,9 +8,9 @@ use std::time::Duration;
 ///
 /// A pause holds the write lock, so a thread that takes the read lock blocks until the pause is over.
 #[derive(Clone, Default)]
-pub struct Gate(Arc<RwLock<()>>);
+pub struct PauseGate(Arc<RwLock<()>>);
 
-impl Gate {
+impl PauseGate {
     /// Blocks while the node is paused.
     pub fn wait_if_paused(&self) {
         drop(self.0.read());
@@ -30,7 +30,7 @@ mod tests {
 
     #[test]
     fn a_gate_is_open_before_a_pause_and_after_it() {
-        let gate = Gate::default();
+        let gate = PauseGate::default();
         gate.wait_if_paused();
         let (other, started) = (gate.clone(), Instant::now());
         let pauser = thread::spawn(move || other.pause(Duration::from_millis(50)));

@@ -60,5 +60,5 @@ pub enum ReplyTo {
     Thread(Sender<Reply>),
     /// The connection's writer, through which the raft loop writes the reply to the socket itself. The number is the
     /// request's position on its connection, and keeps the replies in order.
-    Loop(u64, Arc<ReplyWriter>),
+    Writer(u64, Arc<ReplyWriter>),
 }

@@ -30,7 +30,7 @@ impl Burst {
     }
 
     /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
-    pub(crate) fn end(&self, now: Duration) -> Option<Duration> {
+    pub(crate) fn ends_at(&self, now: Duration) -> Option<Duration> {
         Some(self.last_event_at + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
     }
 }
@@ -45,9 +45,9 @@ mod tests {
         let mut burst = Burst::new(2, millis(5));
         let ends = [100, 104, 108, 109, 114, 115, 116].map(|now| {
             burst.record(millis(now));
-            burst.end(millis(now)).map(|end| end.as_millis())
+            burst.ends_at(millis(now)).map(|end| end.as_millis())
         });
         assert_eq!(ends, [None, None, Some(113), Some(114), None, None, Some(121)]);
-        assert_eq!(burst.end(millis(121)), None);
+        assert_eq!(burst.ends_at(millis(121)), None);
     }
 }

@@ -17,7 +17,7 @@ impl Raft {
 
     /// Returns the time until which a new commit index is held back, or `None` if it is sent at once.
     pub(crate) fn commit_delayed_until(&self) -> Option<Duration> {
-        self.append_rate.end(self.now)
+        self.append_rate.ends_at(self.now)
     }
 }
 

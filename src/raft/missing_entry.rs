@@ -57,7 +57,7 @@ impl Raft {
     }
 
     /// If `body` is a vote request of any term, records whether its sender lacks the missing entry too.
-    pub(super) fn record_last_entry(&mut self, from: NodeId, body: &Body) {
+    pub(super) fn record_whether_peer_lacks_entry(&mut self, from: NodeId, body: &Body) {
         let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, body.kind())
         else {
             return;

@@ -170,14 +170,14 @@ pub enum Effect {
 
 /// The output of a step. The caller must process it in this order:
 ///
-/// 1. Send the messages from [`Ready::split_at_sync`]. These are a leader's AppendEntries, which need not wait for its own disk
-///    (thesis §10.2.1).
+/// 1. Send the messages from [`Ready::split_at_sync`]. These are a leader's AppendEntries, which need not wait for its
+///    own disk (thesis §10.2.1).
 /// 2. Write and sync [`Unsynced::batch`]. If that fails, the node must exit.
 /// 3. Execute the effects from [`Unsynced::after_sync`] in order. A crash between any two is harmless.
 ///
-/// The types enforce this order: a message such as a vote is inaccessible until `after_sync` is called, so the code below
-/// does not compile. The types cannot prove that the caller has really synced. A real node calls `after_sync` only in
-/// `node/raft_loop/mod.rs`.
+/// The types enforce this order: a message such as a vote is inaccessible until `after_sync` is called, so the code
+/// below does not compile. The types cannot prove that the caller has really synced. A real node calls `after_sync`
+/// only in `node/raft_loop/mod.rs`.
 ///
 /// ```compile_fail,E0616
 /// # use raft_lab::raft::ready::Ready;

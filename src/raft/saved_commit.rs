@@ -12,7 +12,7 @@ impl Raft {
     /// Restores the entry and checksum from the file `committed`. Call it before the first step. If the log lacks the
     /// entry, the node waits to receive it again, and the first step prints an error. An entry before the end of the
     /// snapshot is ignored.
-    pub fn remember_committed(&mut self, last: EntryId, checksum: u32) {
+    pub fn restore_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.contains(last, checksum) {
             self.saved_commit = SavedCommit::UpTo(last.index);
         } else if last.index > self.log.base().index {

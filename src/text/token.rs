@@ -77,7 +77,7 @@ pub fn one_of(words: &[&str]) -> String {
     }
 }
 
-/// A cursor over the tokens of one line. Error messages start with the context set by [`Tokens::about`].
+/// A cursor over the tokens of one line. Error messages start with the context set by [`Tokens::set_context`].
 #[derive(Clone, Debug)]
 pub struct Tokens<'a> {
     context: &'a str,
@@ -94,18 +94,18 @@ impl<'a> Tokens<'a> {
     }
 
     /// Allows the remaining fields to be in any order, and mixed with unknown fields.
-    pub fn fields_by_name(&mut self) {
+    pub fn allow_any_field_order(&mut self) {
         self.unordered_fields = Some(self.rest);
     }
 
-    /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::fields_by_name`] has not
-    /// been called.
+    /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::allow_any_field_order`]
+    /// has not been called.
     pub fn named_fields(&self) -> Option<Tokens<'a>> {
         self.unordered_fields.map(|rest| Tokens { rest, ..self.clone() })
     }
 
     /// Sets the context that prefixes error messages. It is usually the message type, such as `append-entries`.
-    pub fn about(&mut self, name: &'a str) {
+    pub fn set_context(&mut self, name: &'a str) {
         self.context = name;
     }
 
@@ -173,7 +173,7 @@ impl<'a> Tokens<'a> {
 
     /// Consumes and returns the keyword that identifies the kind of line. If there is no word, returns the rest of the
     /// line instead, so that the caller can quote it in an error.
-    pub fn kind(&mut self) -> &'a str {
+    pub fn take_kind(&mut self) -> &'a str {
         let rest = self.rest;
         self.word("").unwrap_or(rest)
     }
@@ -297,7 +297,7 @@ mod tests {
     #[test]
     fn errors_state_location_expected_and_found() {
         let mut tokens = Tokens::new("append-entries term=x");
-        tokens.about("append-entries");
+        tokens.set_context("append-entries");
         assert!(tokens.literal("append-entries").is_ok());
         assert_eq!(
             error_message(tokens.clone().field::<u64>("prev=")),

@@ -110,7 +110,7 @@ impl Trust {
     pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
         let node = from.node;
         // `shown_term` is the latest term in which, judging by the message, the sender has a log entry.
-        let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::shown_term), log) else {
+        let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::proven_log_term), log) else {
             self.untrusted.remove(&node);
             let prev = self.last_hello.get(&node).copied();
             // A peer has two connections, so its hello from before a readmission may arrive after the new one. Keep the
@@ -174,7 +174,7 @@ impl Trust {
         if let Some(peer) = self.refused_by.first().filter(|_| honors_refusals) {
             return Err(Reason::NewDisk { peer: *peer });
         }
-        let readmit_term = self.identity.since(self.local.node).term;
+        let readmit_term = self.identity.last_readmission(self.local.node).term;
         if term <= readmit_term { Err(Reason::CameBack { term: readmit_term }) } else { Ok(()) }
     }
 
@@ -191,7 +191,7 @@ impl Trust {
     /// This is a redundant safety check. A candidate that knows of a readmission has already reached the term of the
     /// Readmit entry, so its elections are in later terms anyway.
     pub fn vote_counts(&self, from: NodeId, term: Term) -> bool {
-        self.identity.since(from).term < term
+        self.identity.last_readmission(from).term < term
     }
 
     /// Returns the disk with which the peer was readmitted. Returns `None` if the peer was never readmitted, or if its
@@ -258,13 +258,13 @@ impl Trust {
         if previous == self.identity {
             return None;
         }
-        if previous.since(self.local.node) < self.identity.since(self.local.node) {
+        if previous.last_readmission(self.local.node) < self.identity.last_readmission(self.local.node) {
             self.refused_by.clear();
         }
         let nodes = std::mem::take(&mut self.untrusted);
         self.untrusted = nodes.into_iter().filter(|(_, hello)| self.distrust_reason(hello, 0, log).is_some()).collect();
         let disks = self.identity.disks.iter().map(|(node, disk)| (*node, *disk));
-        Some(disks.filter(|(node, disk)| disk.since > previous.since(*node)).collect())
+        Some(disks.filter(|(node, disk)| disk.since > previous.last_readmission(*node)).collect())
     }
 
     /// Returns the nodes that this node does not trust, each with the reason.
@@ -283,7 +283,7 @@ impl Trust {
         let (node, disk) = (from.node, from.disk.id);
         let prefix = format!("{node} connected with unknown disk {disk}");
         match (reason, self.lost_majority_error(log)) {
-            (Distrust::OtherCluster, _) => from.other_cluster(&self.hello()).unwrap_or_default(),
+            (Distrust::OtherCluster, _) => from.cluster_mismatch(&self.hello()).unwrap_or_default(),
             (_, Some(majority_error)) => format!("{prefix}: ignored; {majority_error}"),
             _ => format!(
                 "{prefix} and is ignored, because it has lost its votes and entries; help: restore its old data \
@@ -341,7 +341,7 @@ impl Trust {
     /// Returns the node that `entry` readmits, if it is a Readmit that is not known to be committed.
     fn readmit_target(&self, entry: &Entry) -> Option<NodeId> {
         match entry.command {
-            Command::Readmit { node, .. } if entry.id > self.identity.since(node) => Some(node),
+            Command::Readmit { node, .. } if entry.id > self.identity.last_readmission(node) => Some(node),
             _ => None,
         }
     }
@@ -368,7 +368,7 @@ impl Trust {
             return Some(Distrust::BeingReadmitted);
         }
         match self.registered_disk(hello.node, log) {
-            _ if claimed_readmit > self.identity.since(hello.node) => None,
+            _ if claimed_readmit > self.identity.last_readmission(hello.node) => None,
             Some(disk) if !self.rules.is_right_disk(disk, hello.disk.id) => Some(Distrust::OtherDisk),
             _ => None,
         }
@@ -377,7 +377,7 @@ impl Trust {
     /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. In
     /// both cases, the node does not vote yet.
     fn awaiting_readmit(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
-        let since = self.identity.since(node);
+        let since = self.identity.last_readmission(node);
         let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
         (self.pending_readmit_id(node, log).is_some() || is_unaware).then_some(Distrust::BeingReadmitted)
     }

@@ -130,7 +130,7 @@ impl Command {
 
     /// Formats the command for display, without its session: `no-op`, `"SET 5"`, `append-to "a" "mouse"`,
     /// `put "a" "cat" "dog"`, `readmit node_3 disk=9f3a01c2d4e5f607`.
-    pub fn words(&self) -> String {
+    pub fn display_text(&self) -> String {
         match self {
             Command::Noop | Command::Names(_) => "no-op".to_owned(),
             Command::Append { text, .. } => quote(text),

@@ -39,7 +39,7 @@ impl Identity {
                     self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
                 }
             }
-            Command::Readmit { node, disk } if self.since(*node) < entry.id => {
+            Command::Readmit { node, disk } if self.last_readmission(*node) < entry.id => {
                 self.disks.insert(*node, Disk { id: *disk, since: entry.id });
             }
             Command::Noop | Command::Append { .. } | Command::Write { .. } | Command::Readmit { .. } => {}
@@ -68,7 +68,7 @@ impl Identity {
     }
 
     /// Returns the entry that last readmitted the node, or zero.
-    pub fn since(&self, node: NodeId) -> EntryId {
+    pub fn last_readmission(&self, node: NodeId) -> EntryId {
         self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.since)
     }
 }
@@ -104,7 +104,7 @@ pub struct Hello {
 
 impl Hello {
     /// Returns an error message if the sender belongs to a different cluster than `local`.
-    pub fn other_cluster(&self, local: &Hello) -> Option<String> {
+    pub fn cluster_mismatch(&self, local: &Hello) -> Option<String> {
         let (theirs, ours) = (self.cluster?, local.cluster?);
         (theirs != ours).then(|| {
             format!(

@@ -34,7 +34,7 @@ pub struct Message {
 impl Message {
     /// Returns the latest term for which this message proves that the sender has a log entry, or 0 if it proves none.
     /// For a leader this is its current term, because a leader starts its term by appending an entry.
-    pub fn shown_term(&self) -> Term {
+    pub fn proven_log_term(&self) -> Term {
         match self.body.kind() {
             Kind::FromLeader => self.term,
             Kind::FromCandidate { last } => last.term,

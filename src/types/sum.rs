@@ -10,7 +10,7 @@ pub enum Content<'a> {
     Noop,
     /// The string of a [`Command::Append`].
     Text(&'a str),
-    /// Any other command, formatted as text, such as `put "a" "cat"` (see [`Command::words`]).
+    /// Any other command, formatted as text, such as `put "a" "cat"` (see [`Command::display_text`]).
     Words(&'a str),
 }
 
@@ -43,6 +43,6 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
             write.push_strings(&mut text);
             chain(sum, entry.id, Content::Words(&text))
         }
-        command => chain(sum, entry.id, Content::Words(&command.words())),
+        command => chain(sum, entry.id, Content::Words(&command.display_text())),
     }
 }

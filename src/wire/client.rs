@@ -119,9 +119,9 @@ impl Request {
     /// Parses a request. `from` defaults to 1, so `log` is the same as `log from=1`.
     pub fn decode(line: &str) -> Result<Request, TextError> {
         let tokens = &mut Tokens::new(line);
-        let command = tokens.kind();
+        let command = tokens.take_kind();
         // Prefix error messages with the command.
-        tokens.about(command);
+        tokens.set_context(command);
         let request = Request::take_fields(command, tokens)?;
         tokens.end().map(|()| request)
     }
@@ -238,7 +238,7 @@ const CODE: Form<ErrorCode> = Form {
     },
     take: |tokens| match tokens.peek() {
         "" => Err(tokens.wanted("a code", tokens.clone().rest())),
-        word if ErrorCode::ROWS.contains(&word) => ErrorCode::take_fields(tokens.kind(), tokens),
+        word if ErrorCode::ROWS.contains(&word) => ErrorCode::take_fields(tokens.take_kind(), tokens),
         _ => Ok(ErrorCode::Other),
     },
 };
@@ -375,10 +375,10 @@ impl Answer {
         let mut tokens = Tokens::new(line);
         let first = tokens.peek();
         // Prefix error messages with the first word.
-        tokens.about(first);
+        tokens.set_context(first);
         // A log entry's line starts with its id, such as `2@1`, instead of a keyword.
         let kind = if real_id(first).is_some() { "" } else { tokens.word("an answer")? };
-        tokens.fields_by_name();
+        tokens.allow_any_field_order();
         Answer::take_fields(kind, &mut tokens)
     }
 }

@@ -62,7 +62,7 @@ pub fn push_command(out: &mut String, command: &Command) {
 
 /// Parses a command written by [`push_command`], and leaves the rest of the line in `tokens`.
 pub fn read_command(tokens: &mut Tokens) -> Result<Command, TextError> {
-    let kind = tokens.kind();
+    let kind = tokens.take_kind();
     let text = tokens.clone().rest();
     let mut command = Command::take_fields(kind, tokens)?;
     match &mut command {
@@ -261,7 +261,7 @@ mod tests {
         let entry = parse(line).unwrap();
         assert_eq!(encode(&entry), line);
         assert_eq!(
-            entry.command.words(),
+            entry.command.display_text(),
             r#"put "k\u{ad}y" "back\\u{ad}slash" "\u{feff}mark\n\u{200b}""#,
             "the display text is fully escaped"
         );

@@ -71,7 +71,7 @@ pub fn encode_hello(hello: &Hello, out: &mut String) {
 /// Parses a `hello`. Checks that it is well-formed, but not that the sender belongs to this cluster.
 pub fn decode_hello(line: &str) -> Result<Hello, TextError> {
     let tokens = &mut Tokens::new(line);
-    tokens.about("hello");
+    tokens.set_context("hello");
     tokens.literal("hello")?;
     let node: NodeId = tokens.value("the node")?;
     tokens.literal("of")?;
@@ -102,7 +102,7 @@ pub fn encode(message: &Message, out: &mut String) {
 pub fn decode(line: &str) -> Result<Message, TextError> {
     let tokens = &mut Tokens::new(line);
     let kind = tokens.word("a message")?;
-    tokens.about(kind);
+    tokens.set_context(kind);
     let term = tokens.field("term=")?;
     let message = Message { term, body: Body::take_fields(kind, tokens)? };
     tokens.end()?;

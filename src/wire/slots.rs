@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::text::unpoisoned;
 
-/// [`Slots::take_soon`] evicts only connections that have been idle for at least this long. On a busy machine, a
+/// [`Slots::wait_for_slot`] evicts only connections that have been idle for at least this long. On a busy machine, a
 /// connection may appear idle only because its thread has not read the next request yet.
 const MIN_IDLE: Duration = Duration::from_secs(1);
 
@@ -75,7 +75,7 @@ impl Slots {
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
     /// suits many short-lived connections. Returns `None` on timeout. The timeout counts from the last time that any
     /// connection acquired a slot.
-    pub fn take_soon(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
+    pub fn wait_for_slot(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut state = self.lock();
         loop {
             if let Some(slot) = self.acquire(&mut state, stream, MIN_IDLE) {
@@ -114,7 +114,7 @@ impl Slots {
     }
 
     /// Returns the total number of slots.
-    pub fn most(&self) -> usize {
+    pub fn capacity(&self) -> usize {
         self.capacity
     }
 
@@ -216,11 +216,11 @@ mod tests {
     fn take_soon_waits_for_a_slot_and_spares_new_connections() -> io::Result<()> {
         let (streams, _clients) = connect_pairs(4)?;
         let slots = Slots::new(2);
-        let first = slots.take_soon(&streams[0], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
-        let second = slots.take_soon(&streams[1], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        let first = slots.wait_for_slot(&streams[0], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        let second = slots.wait_for_slot(&streams[1], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
         assert!(first.mark_busy());
         std::thread::scope(|threads| {
-            let waiter = threads.spawn(|| slots.take_soon(&streams[2], MIN_IDLE * 20));
+            let waiter = threads.spawn(|| slots.wait_for_slot(&streams[2], MIN_IDLE * 20));
             // The second connection has sent nothing yet, but is too new to be evicted.
             std::thread::sleep(MIN_IDLE / 4);
             assert!(second.mark_busy() && !waiter.is_finished());
@@ -230,17 +230,17 @@ mod tests {
                 "the first slot was freed"
             );
         });
-        let third = slots.take_soon(&streams[2], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+        let third = slots.wait_for_slot(&streams[2], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
         assert!(third.mark_busy());
-        assert!(slots.take_soon(&streams[3], MIN_IDLE).is_none(), "both connections stay busy");
+        assert!(slots.wait_for_slot(&streams[3], MIN_IDLE).is_none(), "both connections stay busy");
         let start = Instant::now();
         assert!(
-            slots.take_soon(&streams[3], MIN_IDLE).is_none() && start.elapsed() < MIN_IDLE,
+            slots.wait_for_slot(&streams[3], MIN_IDLE).is_none() && start.elapsed() < MIN_IDLE,
             "the timeout has already expired, so there is no second wait"
         );
         second.mark_idle();
         assert!(
-            slots.take_soon(&streams[3], MIN_IDLE * 20).is_some() && !second.mark_busy(),
+            slots.wait_for_slot(&streams[3], MIN_IDLE * 20).is_some() && !second.mark_busy(),
             "an idle connection is eventually evicted"
         );
         Ok(())

@@ -133,7 +133,7 @@ fn the_search_moves_and_judges_as_a_story_does() {
                 cluster.crash(id, 0).unwrap();
             } else {
                 situation.make(Move::Timer(id));
-                cluster.timer(id).unwrap();
+                cluster.fire_timer(id).unwrap();
             }
             assert_eq!(situation.numbers(), Situation::of(&cluster).numbers());
 

@@ -311,7 +311,7 @@ impl World {
         self.sockets += 1;
         let socket = Socket { id: self.sockets, caller: at, node, life: self.nodes[node].life, delay };
         self.push(delay, Happening::Call(Call::Request { socket, number: 0, request: Request::Status }));
-        self.push(in_world(probe.limit()), Happening::Call(Call::Failed { socket, why: Why::Silent }));
+        self.push(in_world(probe.timeout()), Happening::Call(Call::Failed { socket, why: Why::Silent }));
         self.callers[at].probes.insert(socket.id, (probe, None));
     }
 

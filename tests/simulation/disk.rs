@@ -162,7 +162,7 @@ impl SimDisk {
         let written =
             self.on_the_way().filter_map(|record| if let Record::Entry(entry) = record { Some(entry) } else { None });
         self.durable.entries.iter().chain(written).any(|entry| match entry.command {
-            Command::Readmit { node, .. } => entry.id > self.durable.identity.since(node),
+            Command::Readmit { node, .. } => entry.id > self.durable.identity.last_readmission(node),
             _ => false,
         })
     }

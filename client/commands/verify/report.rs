@@ -112,7 +112,7 @@ fn write_holes(report: &mut Report, logs: &Logs) {
 }
 
 fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
-    let evidence = property.judged_by();
+    let evidence = property.count_unit();
     match verdict {
         Verdict::Holds(count) if property == Property::Heartbeats => {
             report.item("PASS", "32", &format!("{property:<64} {evidence}: {count}; intervals are not checked"));

@@ -92,7 +92,7 @@ impl<'a> Client<'a> {
         }
         match Request::decode(line) {
             Ok(request @ (Request::Append { .. } | Request::Write { .. })) => {
-                let reply = ReplyTo::Loop(self.writer.next_request_number()?, self.writer.clone());
+                let reply = ReplyTo::Writer(self.writer.next_request_number()?, self.writer.clone());
                 self.conn.node.inbox.push(Incoming::Request { request, reply });
                 Ok(())
             }

@@ -16,7 +16,7 @@ use super::inbound::{Connection, NO_SLOT_MESSAGE};
 use super::lab_client;
 use crate::http;
 use crate::node::inbox::Incoming;
-use crate::node::limits::{ARRIVING_INTERVAL, WRITE_POLL_INTERVAL};
+use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, WRITE_POLL_INTERVAL};
 use crate::node::peers::link::{ConnectOutcome, hello_line};
 use crate::node::replies::ReplyWriter;
 use crate::raft::ready::Input;
@@ -104,7 +104,7 @@ fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Resu
         return Ok(None);
     }
     let own_hello = link.hello();
-    if let Some(text) = hello.other_cluster(&own_hello) {
+    if let Some(text) = hello.cluster_mismatch(&own_hello) {
         return Err((ErrorCode::OtherIdentity, text));
     }
     if let Some(other) = link.conflicting_process(&hello) {
@@ -133,7 +133,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
         // While a long message arrives over a slow link, tell the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
             node.gate.wait_if_paused();
-            if last_reported.elapsed() >= ARRIVING_INTERVAL
+            if last_reported.elapsed() >= PROGRESS_NOTICE_INTERVAL
                 && !link.faults().cut_from
                 && let Some(term) = arriving_term(reader.buffered())
             {

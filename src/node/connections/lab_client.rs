@@ -7,7 +7,7 @@
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{self, MethodCall, Value};
 use crate::http::{Head, HttpError, Response, Service, caller, server};
-use crate::node::limits::SHORT_CALL_BYTES;
+use crate::node::limits::XML_RPC_EXEMPT_BYTES;
 use crate::node::replies::reply::Reply;
 use crate::text::shorten;
 use crate::types::{MAX_TEXT_BYTES, Role};
@@ -54,7 +54,7 @@ impl<'a> Service for LabClient<'a> {
             return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
         }
         caller::check_content_type(head, "text/xml").map_err(refuse)?;
-        let (budget, bytes) = (&*self.0.budgets.line_memory, head.longest_body().saturating_sub(SHORT_CALL_BYTES));
+        let (budget, bytes) = (&*self.0.budgets.line_memory, head.max_body_len().saturating_sub(XML_RPC_EXEMPT_BYTES));
         if !budget.take(bytes) {
             let reason = "too many long requests at the same time; try again later";
             return Err(refuse(HttpError { status: 503, why: reason.to_string() }));

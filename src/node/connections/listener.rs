@@ -51,7 +51,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
         let conn =
             Connection { node: node.clone(), budgets: budgets.clone(), stream: Arc::new(stream), address, id: conn_id };
         let slot = slots.take(&conn.stream);
-        let is_full = || Arc::strong_count(&client_counter) > slots.most() + PEER_SLOTS;
+        let is_full = || Arc::strong_count(&client_counter) > slots.capacity() + PEER_SLOTS;
         if slot.is_some() && is_full() {
             // The threads of evicted connections still count towards the limit. Give them time to exit.
             thread::sleep(EVICTION_DELAY);

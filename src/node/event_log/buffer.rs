@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::node::limits::{HISTORY_BYTES, MAX_WATCHERS, WATCHER_BYTES};
+use crate::node::limits::{HISTORY_BYTES, MAX_WATCHER_LAG, MAX_WATCHERS};
 
 /// Identifies a reader. Later watchers have higher numbers.
 pub type ReaderId = u64;
@@ -69,7 +69,7 @@ impl LineBuffer {
     /// Removes the watchers that are too far behind, and the lines that no reader needs.
     fn trim(&mut self) {
         let end = self.start + self.text.len() as u64;
-        self.positions.retain(|reader, position| *reader == STDOUT || end - *position <= WATCHER_BYTES as u64);
+        self.positions.retain(|reader, position| *reader == STDOUT || end - *position <= MAX_WATCHER_LAG as u64);
         let read_offsets = self.positions.values().map(|position| (position - self.start) as usize);
         let unneeded_bytes = read_offsets.fold(self.history_start(), usize::min);
         self.text.drain(..unneeded_bytes);
@@ -129,7 +129,7 @@ mod tests {
     fn a_slow_watcher_is_removed_but_standard_output_never() {
         let mut buffer = LineBuffer::new();
         let [slow, fast] = [(); 2].map(|()| buffer.add_watcher(false).0);
-        let (line, count) = (format!("{}\n", "x".repeat(1023)), WATCHER_BYTES / 1024 + 1);
+        let (line, count) = (format!("{}\n", "x".repeat(1023)), MAX_WATCHER_LAG / 1024 + 1);
         for _ in 0..count {
             buffer.push(&line);
             assert_eq!(read_all(&mut buffer, fast).as_ref(), Some(&line));

@@ -75,7 +75,7 @@ impl Clients {
         match to {
             // An error only means that the connection's thread has stopped waiting.
             ReplyTo::Thread(sender) => drop(sender.send(reply.into())),
-            ReplyTo::Loop(request_number, writer) => {
+            ReplyTo::Writer(request_number, writer) => {
                 if writer.push(request_number, reply.into()) {
                     self.unflushed.push(writer);
                 }
@@ -106,7 +106,7 @@ impl Clients {
             return;
         };
         let text = format!("{} {} is skipped: {reason}", entry.id, EntryText::of(&entry.command));
-        if replica.uses_ranges { self.report(&text, &text, replica) } else { replica.report(Fact::Client { text }) }
+        if replica.is_stdout_slow { self.report(&text, &text, replica) } else { replica.report(Fact::Client { text }) }
     }
 
     /// Logs the counts of suppressed lines that are due.

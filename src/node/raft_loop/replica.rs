@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::extra_heartbeat;
 use crate::disk::{LogEnd, Wal};
 use crate::event::{Event, Fact};
-use crate::node::limits::{EXTRA_HEARTBEAT_GAP, LOGGED_EXTRA_HEARTBEATS};
+use crate::node::limits::{EXTRA_HEARTBEAT_GAP, MAX_LOGGED_EXTRA_HEARTBEATS};
 use crate::node::shared::Shared;
 use crate::policy::Burst;
 use crate::raft::Raft;
@@ -37,7 +37,7 @@ pub struct Replica {
     /// The file `committed`, which survives restarts, is known to cover the log up to this index.
     saved_commit: Index,
     /// True while standard output cannot keep up. Consecutive entries are then printed as one range, in a single line.
-    pub uses_ranges: bool,
+    pub is_stdout_slow: bool,
     /// An earlier run of this node has applied and printed the entries up to this index.
     pub committed_at_start: Index,
     /// Detects a high rate of extra heartbeats, which a leader sends between its regular ones to confirm reads.
@@ -91,9 +91,9 @@ impl Replica {
             meter,
             slow_sync,
             saved_commit,
-            uses_ranges: false,
+            is_stdout_slow: false,
             committed_at_start: saved_commit,
-            extra_heartbeats: Burst::new(LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
+            extra_heartbeats: Burst::new(MAX_LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
         }
     }
 
@@ -125,15 +125,15 @@ impl Replica {
             return;
         }
         self.extra_heartbeats.record(at);
-        if self.extra_heartbeats.end(at).is_none() {
+        if self.extra_heartbeats.ends_at(at).is_none() {
             ready.events().push(Event { at, node: self.node.id, term, role, fact });
         }
     }
 
     /// Merges the lines of consecutive entries while standard output cannot keep up. Reports when that starts and ends.
     fn use_ranges_if_needed(&mut self, ready: &mut Ready) {
-        let needs_ranges = self.node.log.needs_ranges(self.uses_ranges, ready.events().len());
-        if std::mem::replace(&mut self.uses_ranges, needs_ranges) != needs_ranges {
+        let needs_ranges = self.node.log.needs_ranges(self.is_stdout_slow, ready.events().len());
+        if std::mem::replace(&mut self.is_stdout_slow, needs_ranges) != needs_ranges {
             let text = match needs_ranges {
                 true => "standard output is read too slowly: consecutive entries share a line until it has caught up",
                 false => "standard output has caught up: each entry has its own line again",
@@ -184,7 +184,7 @@ impl Replica {
 
     /// Prints a line with the term and role that are on disk. After a failed write the algorithm is ahead of the disk,
     /// and a line must not show state that a restart will lose.
-    pub fn report_on_disk(&self, fact: Fact) {
+    pub fn report_with_synced_state(&self, fact: Fact) {
         self.print(fact, self.node.clock.now(), self.synced_state);
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::disk::{Receiver, Sealed, SnapshotFile};
 use crate::node::inbox::{Inbox, Incoming, SnapshotResult};
-use crate::node::limits::{LARGE_STACK, SNAPSHOT_JOB_BYTES, SNAPSHOT_JOBS};
+use crate::node::limits::{LARGE_STACK, MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES};
 use crate::node::queue::Queue;
 use crate::node::threads;
 use crate::types::message::StoreChunk;
@@ -33,7 +33,7 @@ impl Job {
 /// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk. The
 /// thread sends its results to `inbox` as [`Incoming::Snapshot`].
 pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
-    let jobs = Arc::new(Queue::new(SNAPSHOT_JOBS, SNAPSHOT_JOB_BYTES, Job::weight));
+    let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
     let worker_jobs = jobs.clone();
     let work = move || {
         let mut batch = Vec::new();

@@ -16,7 +16,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
-use crate::node::gate::Gate;
+use crate::node::gate::PauseGate;
 use crate::node::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, PIPELINED_REQUESTS, SMALL_STACK};
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::node::threads::spawn;
@@ -27,7 +27,7 @@ use reply::Reply;
 pub struct ReplyWriter {
     stream: Arc<TcpStream>,
     /// Blocks the background thread while an injected fault pauses the node.
-    gate: Gate,
+    gate: PauseGate,
     /// Number of requests whose replies have not been written.
     unanswered: Arc<AtomicUsize>,
     state: Mutex<WriterState>,
@@ -54,7 +54,7 @@ struct WriterState {
 impl ReplyWriter {
     /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener reads that counter
     /// too, so that it never evicts a connection that is waiting for a reply.
-    pub fn new(stream: Arc<TcpStream>, gate: Gate, unanswered: Arc<AtomicUsize>) -> io::Result<Arc<ReplyWriter>> {
+    pub fn new(stream: Arc<TcpStream>, gate: PauseGate, unanswered: Arc<AtomicUsize>) -> io::Result<Arc<ReplyWriter>> {
         stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT))?;
         Ok(Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() }))
     }
@@ -205,7 +205,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let client = TcpStream::connect(listener.local_addr()?)?;
         let stream = Arc::new(listener.accept()?.0);
-        Ok((client, ReplyWriter::new(stream, Gate::default(), Arc::default())?))
+        Ok((client, ReplyWriter::new(stream, PauseGate::default(), Arc::default())?))
     }
 
     fn ok_reply(index: u64) -> Reply {

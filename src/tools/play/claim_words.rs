@@ -33,7 +33,7 @@ impl Claim {
     pub fn to_sentence(&self) -> String {
         let never = if self.never { " never" } else { "" };
         let subject = match &self.subject {
-            Subject::Run(property) => return format!("the run{never} violated \"{property}\""),
+            Subject::Violation(property) => return format!("the run{never} violated \"{property}\""),
             Subject::AnyNode => (if self.never { "no node" } else { "a node" }).to_string(),
             Subject::Nodes(nodes) => join_with_and(nodes) + never,
             Subject::Client => format!("the client{never}"),

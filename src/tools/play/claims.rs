@@ -80,7 +80,7 @@ enum Subject {
     Nodes(Vec<NodeId>),
     Client,
     /// The whole run, which is checked for a violation of this property.
-    Run(Property),
+    Violation(Property),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,7 +123,11 @@ impl ReadClaim for Claim {
             ["*"] => (Subject::Nodes(members.all()), after),
             ["client"] => (Subject::Client, after),
             ["judge"] => {
-                return Ok(Claim { never, subject: Subject::Run(judge::property(after.trim())?), words: Vec::new() });
+                return Ok(Claim {
+                    never,
+                    subject: Subject::Violation(judge::property(after.trim())?),
+                    words: Vec::new(),
+                });
             }
             [first, ..] if is_name(first) => (Subject::Nodes(members.some_nodes(&names)?), after),
             _ => (Subject::AnyNode, text),
@@ -192,7 +196,7 @@ impl Claim {
 
     /// Returns true for a `judge:` claim, which runs the safety checker.
     pub fn asks_judge(&self) -> bool {
-        matches!(self.subject, Subject::Run(_))
+        matches!(self.subject, Subject::Violation(_))
     }
 
     /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
@@ -202,7 +206,7 @@ impl Claim {
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
         entries: &Entries,
     ) -> Finding {
-        if let Subject::Run(property) = self.subject {
+        if let Subject::Violation(property) = self.subject {
             let events = run.filter_map(|(index, event, _)| Some((index, event?)));
             return match judge::first_violation(property, events) {
                 None if self.never => Finding::Holds(Vec::new()),
@@ -214,7 +218,7 @@ impl Claim {
         // The nodes that still lack a matching line. `None` stands for any node, or for the client.
         let mut missing = match &self.subject {
             Subject::Nodes(nodes) => nodes.iter().copied().map(Some).collect(),
-            Subject::AnyNode | Subject::Client | Subject::Run(_) => vec![None],
+            Subject::AnyNode | Subject::Client | Subject::Violation(_) => vec![None],
         };
         let entry_sets: Vec<Sought> = self.words.iter().map(|word| word.matching_entries(entries)).collect();
         // Maps a line to the node that printed it, in the form that `missing` uses. Returns `None` if the claim does
@@ -321,7 +325,7 @@ impl Finding {
                 Some(format!("{node} logged no matching line{}", hint(*nearest)))
             }
             Finding::Came(line) => Some(format!("found a matching line: {}", text(*line))),
-            Finding::Kept(property) => Some(format!("nothing breaks {}", property.short())),
+            Finding::Kept(property) => Some(format!("nothing breaks {}", property.short_name())),
             Finding::Broken(_, reason) => Some(reason.clone()),
         }
     }

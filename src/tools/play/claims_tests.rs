@@ -10,7 +10,7 @@ const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 fn failure(story: &str) -> Option<String> {
     let run = super::super::story(story);
     // `wrong` is the parse or execution error, and `broken()` lists the failed claims.
-    run.wrong.clone().or_else(|| run.broken().pop())
+    run.wrong.clone().or_else(|| run.failed_claims().pop())
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
     let run = story(&format!(
         "{setup}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
     ));
-    assert_eq!((run.wrong.clone(), run.broken()), (None, Vec::new()));
+    assert_eq!((run.wrong.clone(), run.failed_claims()), (None, Vec::new()));
     let evidence = |claim: &str| {
         // `said` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
         let indexes = run.lines.iter().find_map(|line| match &line.said {

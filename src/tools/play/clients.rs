@@ -35,7 +35,7 @@ impl VirtualCluster {
                 Asked::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
-        self.input(id, inputs)
+        self.handle_inputs(id, inputs)
     }
 
     /// Records the reply to the request with this label. `words` is its text, and `place` the appended entry, if any.

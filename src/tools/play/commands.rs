@@ -11,7 +11,7 @@ impl VirtualCluster {
     pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
         // Charge the story's work budget. Each message in flight adds 1, because `MessageLog::record` scans all of them
         // after each line.
-        self.charge(STEP_COST + self.in_flight.len())?;
+        self.charge_work(STEP_COST + self.in_flight.len())?;
         match instruction {
             // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
@@ -25,7 +25,7 @@ impl VirtualCluster {
             Instruction::Vote(..) | Instruction::Play(..) => {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }
-            Instruction::Timer(id) => self.timer(*id),
+            Instruction::Timer(id) => self.fire_timer(*id),
             Instruction::Run(duration) => self.run(*duration),
             Instruction::DeliverAll => self.deliver_all(),
             Instruction::Deliver((links, position)) => {

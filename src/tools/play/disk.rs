@@ -131,8 +131,8 @@ impl VirtualCluster {
         let snapshot = Snapshot::new(&node.store, last, checksum)?;
         let meta = snapshot.meta;
         node.snapshot = Some(snapshot);
-        self.charge(meta.bytes as usize)?;
-        self.input(id, vec![Input::SnapshotMade { meta }])
+        self.charge_work(meta.bytes as usize)?;
+        self.handle_inputs(id, vec![Input::SnapshotMade { meta }])
     }
 
     /// Sends a snapshot chunk, shortened if necessary so that it ends at a character boundary.

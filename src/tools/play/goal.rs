@@ -125,7 +125,7 @@ mod tests {
             .unwrap();
         assert_eq!(late.reached, Some(0));
         let claims = "never judge: election-safety\nsee judge: leader-completeness";
-        let failures = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).broken();
+        let failures = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).failed_claims();
         assert!(failures[0].ends_with("node_1 leads t1, and so does node_2"), "{failures:?}");
         assert!(failures[1].ends_with("nothing breaks leader-completeness"), "{failures:?}");
     }

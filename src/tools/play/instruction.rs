@@ -146,7 +146,7 @@ impl<C> Instruction<C> {
     pub fn request(&self) -> String {
         match self {
             Instruction::Write(_, Command::Append { text, .. }) => format!("append {}", quote(text)),
-            Instruction::Write(_, command) => command.words(),
+            Instruction::Write(_, command) => command.display_text(),
             Instruction::Read(_, Some(key)) => format!("read {}", quote(key)),
             _ => "read".to_string(),
         }

@@ -11,12 +11,12 @@ use crate::tools::verify::property::Property;
 /// Looks up a property by its short name, such as `election-safety`.
 pub fn property(name: &str) -> Result<Property, String> {
     let properties = || Property::ALL.into_iter();
-    properties().find(|property| property.short() == name).ok_or_else(|| {
-        match nearest(&name.to_lowercase(), properties().map(Property::short)) {
+    properties().find(|property| property.short_name() == name).ok_or_else(|| {
+        match nearest(&name.to_lowercase(), properties().map(Property::short_name)) {
             Some(suggestion) => format!("unknown property {name:?}; did you mean {suggestion}?"),
             None => format!(
                 "unknown property {name:?}; expected one of {}",
-                properties().map(Property::short).collect::<Vec<_>>().join(", ")
+                properties().map(Property::short_name).collect::<Vec<_>>().join(", ")
             ),
         }
     })

@@ -138,7 +138,7 @@ impl VirtualCluster {
             }
             for (receiver, sender) in [(id, peer), (peer, id)] {
                 let hello = self.hello(sender);
-                self.input(receiver, vec![Input::Hello { hello }])?;
+                self.handle_inputs(receiver, vec![Input::Hello { hello }])?;
             }
         }
         Ok(())
@@ -155,14 +155,14 @@ impl VirtualCluster {
 
     pub fn connect(&mut self, link: Direction) -> Result<(), String> {
         let input = Input::Peer { peer: link.1, state: PeerState::Connected, why: format!("{}:1234", link.1).into() };
-        self.input(link.0, vec![input])
+        self.handle_inputs(link.0, vec![input])
     }
 
     /// Closes a connection, and drops the messages in flight on it.
     pub fn disconnect(&mut self, link: Direction) -> Result<(), String> {
         self.in_flight.retain(|envelope| envelope.link != link);
         let input = Input::Peer { peer: link.1, state: PeerState::Lost, why: Reason::Closed };
-        self.input(link.0, vec![input])
+        self.handle_inputs(link.0, vec![input])
     }
 
     /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `automatic` mode.

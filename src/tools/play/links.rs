@@ -45,7 +45,7 @@ impl VirtualCluster {
         // Each delivery counts as a move in the user's score.
         self.trace.push(TraceItem::Move);
         let message = peer::decode(&line).map_err(|error| format!("{line}: {error}"))?;
-        self.input(link.1, vec![Input::Message { from: hello, message }])
+        self.handle_inputs(link.1, vec![Input::Message { from: hello, message }])
     }
 
     /// Delivers messages, including the new ones that this causes, until none is in flight.
@@ -76,7 +76,7 @@ impl VirtualCluster {
             self.in_flight.push(Envelope { id, ..original });
         }
         // Adds no further cost, but fails if the copies exceed the limit on computation or on messages in flight.
-        self.charge(0)
+        self.charge_work(0)
     }
 
     /// Blocks `links`. In `automatic` mode, this also drops the messages in flight on them.

@@ -250,7 +250,7 @@ pub fn story(text: &str) -> PlayedStory {
 
 impl PlayedStory {
     /// Returns an error message, with line and reason, for each claim that does not hold.
-    pub fn broken(&self) -> Vec<String> {
+    pub fn failed_claims(&self) -> Vec<String> {
         let failure = |line: &RunLine| if let Said::Claim { why, .. } = &line.said { why.clone() } else { None };
         self.lines.iter().filter_map(failure).collect()
     }

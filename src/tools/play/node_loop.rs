@@ -21,7 +21,7 @@ pub const STEP_COST: usize = 100;
 const MAX_IN_FLIGHT: usize = 1000;
 
 impl VirtualCluster {
-    pub fn input(&mut self, id: NodeId, inputs: Vec<Input>) -> Result<(), String> {
+    pub fn handle_inputs(&mut self, id: NodeId, inputs: Vec<Input>) -> Result<(), String> {
         let node = self.node(id);
         if node.raft.is_none() {
             return Err(format!("{id} is down"));
@@ -39,13 +39,13 @@ impl VirtualCluster {
         };
         let ready = raft.step(now, std::mem::take(&mut node.inbox));
         self.now = now;
-        self.charge(STEP_COST)?;
+        self.charge_work(STEP_COST)?;
         self.handle_ready(id, ready)
     }
 
     /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. The limits apply
     /// only in `automatic` mode, which all stories use.
-    pub fn charge(&mut self, work: usize) -> Result<(), String> {
+    pub fn charge_work(&mut self, work: usize) -> Result<(), String> {
         self.work += work;
         match self.automatic {
             true if self.work > MAX_WORK => {
@@ -147,11 +147,11 @@ impl VirtualCluster {
         }
         // A story with goals is scored by its number of moves. A timeout counts as a move, unless it has no effect.
         self.trace.extend((!is_no_op).then_some(TraceItem::Move));
-        self.input(id, vec![timer])
+        self.handle_inputs(id, vec![timer])
     }
 
     /// Advances the clock to this node's timer, and fires it. No other timer fires.
-    pub fn timer(&mut self, id: NodeId) -> Result<(), String> {
+    pub fn fire_timer(&mut self, id: NodeId) -> Result<(), String> {
         let (at, id, timer) = self.timers(id).next().ok_or_else(|| format!("{id} is down"))?;
         self.fire(id, at, timer)
     }

@@ -50,7 +50,7 @@ pub struct Probe {
 impl Probe {
     /// Returns the probe's timeout.
     #[doc(hidden)]
-    pub fn limit(&self) -> Duration {
+    pub fn timeout(&self) -> Duration {
         self.timeout
     }
 }
@@ -315,7 +315,7 @@ impl<C> Endpoints<C> {
     }
 
     /// Returns the endpoint of `node`, or all candidates if its address is unknown.
-    pub fn of(&self, node: NodeId) -> Vec<&Endpoint<C>> {
+    pub fn candidates_for(&self, node: NodeId) -> Vec<&Endpoint<C>> {
         let by_id = self.all.iter().find(|endpoint| endpoint.node == Some(node));
         let by_order =
             self.all[..self.listed_count].get(node.0 as usize - 1).filter(|endpoint| endpoint.node.is_none());

@@ -104,7 +104,7 @@ impl NoAnswer {
     }
 
     /// Appends `address` to the message, in parentheses.
-    pub fn then_at(self, address: &str) -> NoAnswer {
+    pub fn append_address(self, address: &str) -> NoAnswer {
         NoAnswer { words: format!("{} ({address})", self.words), ..self }
     }
 }

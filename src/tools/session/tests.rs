@@ -72,7 +72,7 @@ impl Client {
         let started_at = self.now;
         loop {
             let timed_out: Vec<_> =
-                self.hung_probes.extract_if(.., |(since, probe)| *since + probe.limit() <= self.now).collect();
+                self.hung_probes.extract_if(.., |(since, probe)| *since + probe.timeout() <= self.now).collect();
             timed_out.iter().for_each(|(_, probe)| self.route.probed(self.now, probe, Err(Why::Silent.into())));
             let waited = (self.now - started_at).as_millis();
             match self.route.next(self.now, &mut self.operation) {
@@ -166,7 +166,7 @@ fn a_probe_gets_twice_the_time_of_the_last_one() {
         let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) else { panic!("{limits:?}") };
         client.now += Duration::from_secs(seconds);
         client.route.probed(client.now, &probe, Err(Why::NoSuchName.into()));
-        limits.push(probe.limit().as_secs());
+        limits.push(probe.timeout().as_secs());
     }
     assert_eq!(limits, [3, 6, 12, 10, 3]);
 }
@@ -177,7 +177,7 @@ fn a_slow_probe_does_not_delay_the_next_one() {
     assert_eq!(client.run_until_sent(), (None, 30_000));
     client.route.begin(client.now);
     let Step::Probe(probe) = client.route.next(client.now + PROBE_TIMEOUT, &mut client.operation) else { panic!() };
-    assert!(probe.limit() > 2 * PROBE_TIMEOUT);
+    assert!(probe.timeout() > 2 * PROBE_TIMEOUT);
     client.nodes[0] = node(1, 1, 1);
     assert_eq!(client.run_until_sent(), sent_to("a:1", 6000));
 }
@@ -249,7 +249,7 @@ fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), read(true), nodes);
     client.route.retries = false;
     assert_eq!(client.run_until_sent(), (None, 0));
-    assert_eq!(client.route.endpoints().of(NodeId(2))[0].address, "a:3");
+    assert_eq!(client.route.endpoints().candidates_for(NodeId(2))[0].address, "a:3");
 }
 
 #[test]

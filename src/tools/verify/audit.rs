@@ -114,12 +114,12 @@ impl Audit {
     }
 
     /// Records that lines of `node` are missing before its next one.
-    pub fn missed(&mut self, node: NodeId) {
+    pub fn record_gap(&mut self, node: NodeId) {
         self.processes.get_mut(&node).into_iter().for_each(ProcessState::reset);
     }
 
     /// Returns how many times `property` was checked.
-    pub fn judged(&self, property: Property) -> u64 {
+    pub fn check_count(&self, property: Property) -> u64 {
         self.check_counts.get(&property).copied().unwrap_or(0)
     }
 

@@ -48,7 +48,7 @@ str_enum! {
 impl Property {
     /// Returns the property's identifier in scenario scripts, taken from Figure 3 where possible. Saved scripts rely on
     /// these identifiers never changing.
-    pub fn short(self) -> &'static str {
+    pub fn short_name(self) -> &'static str {
         match self {
             Property::OneVote => "one-vote",
             Property::UpToDateVote => "up-to-date-vote",
@@ -68,7 +68,7 @@ impl Property {
     }
 
     /// Returns the unit in which the report counts the checks of this property, such as "votes" or "commits".
-    pub fn judged_by(self) -> &'static str {
+    pub fn count_unit(self) -> &'static str {
         match self {
             Property::OneVote | Property::UpToDateVote => "votes",
             Property::ElectionSafety | Property::ElectedByMajority | Property::LeaderCompleteness => "elections",

@@ -108,7 +108,7 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
         if line.is_first && !matches!(line.event.fact, Fact::Start { .. }) {
             audit.end_process(line.event.node);
         } else if line.after_hole {
-            audit.missed(line.event.node);
+            audit.record_gap(line.event.node);
         }
         record(audit.observe(&line.event));
     }
@@ -118,7 +118,7 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     for (property, audit) in
         Property::ALL.into_iter().flat_map(|property| audits.values().map(move |audit| (property, audit)))
     {
-        *findings.check_counts.entry(property).or_default() += audit.judged(property);
+        *findings.check_counts.entry(property).or_default() += audit.check_count(property);
     }
     findings
 }

@@ -62,7 +62,7 @@ impl LiveJudge {
     }
 
     /// Checks the next line, given as its text (including the mark) and the parsed event.
-    pub fn take(&mut self, text: &str, event: &Arc<Event>) {
+    pub fn observe(&mut self, text: &str, event: &Arc<Event>) {
         let mark = Mark::split(text).map(|(text, mark)| MarkInfo::new(text, mark));
         self.needs_full_check |= !mark.is_some_and(|mark| self.advance_process(mark, event));
         if self.needs_full_check {
@@ -103,7 +103,7 @@ impl LiveJudge {
             if is_new && !matches!(event.fact, Fact::Start { .. }) {
                 audit.end_process(node);
             } else if mark.number > running.last_seq + 1 {
-                audit.missed(node);
+                audit.record_gap(node);
             }
         }
         running.last_seq = mark.number;
@@ -119,7 +119,7 @@ impl LiveJudge {
         if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
             return None;
         }
-        let verdict = |property| match self.audit.judged(property) {
+        let verdict = |property| match self.audit.check_count(property) {
             0 => Verdict::NotSeen,
             count => Verdict::Holds(count),
         };
@@ -179,7 +179,7 @@ mod tests {
             let first = if is_from_start { 0 } else { random.below(lines.len() as u64) as usize };
             let end = first + 1 + random.below((lines.len() - first) as u64) as usize;
             let (mut live, mut full) = (LiveJudge::new(usize::MAX / 2), LogReader::new());
-            lines[first..end].iter().for_each(|(text, event)| live.take(text, event));
+            lines[first..end].iter().for_each(|(text, event)| live.observe(text, event));
             let text: String = lines[first..end].iter().map(|(text, _)| format!("{text}\n")).collect();
             full.read("log", text.as_bytes()).unwrap();
             let judgement = live.judgement();
@@ -206,7 +206,7 @@ mod tests {
         for log in CORRECT_LOGS {
             let mut live = LiveJudge::new(50);
             for (text, event) in read(log) {
-                live.take(&text, &event);
+                live.observe(&text, &event);
                 assert!(live.lines() < 100 && !live.needs_full_check, "{text}");
             }
             assert!(live.judgement().is_some());
