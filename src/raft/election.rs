@@ -54,11 +54,12 @@ impl Raft {
 
 // Figure 2: rules for all servers. The first rule, which applies committed entries, is in `replication.rs`.
 impl Raft {
-    /// Compares the terms, before any message is handled (§5.1). Returns false if the message is stale.
+    /// Runs before any message is handled (§5.1). Adopts a newer term, or rejects an older one and returns false.
     pub(super) fn check_term(&mut self, from: NodeId, message: &Message) -> bool {
         // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower."
         if message.term > self.current_term() {
             let (old_term, why) = (self.current_term(), self.newer_term_reason(from, message));
+            // Print pending APPEND lines now, while they still belong to the old term.
             self.report_appended();
             self.set_term_and_vote(message.term, None);
             self.become_follower(None, why.clone());
@@ -95,7 +96,7 @@ impl Raft {
             return self.on_timeout_after_data_loss();
         }
         let why = self.timeout_reason();
-        // Extension (`pre_vote.rs`): asks the peers first, and calls `start_election` if a majority agrees.
+        // Extension (`pre_vote.rs`), unless `PRE_VOTE=off`: calls `start_election` only if a majority agrees.
         if self.config.pre_vote {
             return self.start_pre_vote(why);
         }
@@ -135,7 +136,7 @@ impl Raft {
         // Extension (`trust.rs`): the vote of a node that has lost its disk may not count.
         let counts = self.trust.vote_counts(voter, self.current_term());
         let State::Candidate(tally) = &mut self.state else { return };
-        // Keep a granted vote. The denial of an older request can arrive after it, and carries the current term.
+        // A late denial of an earlier term's request carries the current term. It must not erase a granted vote.
         if counts && tally.ballots.get(&voter) != Some(&true) && tally.record(voter, granted) {
             self.report_vote_reply(voter, granted);
             self.become_leader_if_elected();
@@ -152,7 +153,9 @@ impl Raft {
     }
 
     /// "If AppendEntries RPC received from new leader: convert to follower." A follower also learns its leader here.
-    /// Returns false if this term already has another leader, which Raft rules out (§5.2).
+    ///
+    /// `on_message` calls this before `on_append_entries`. Returns false if this term already has another leader, which
+    /// Raft rules out (§5.2).
     pub(super) fn accept_leader(&mut self, from: NodeId) -> bool {
         let term = self.current_term();
         match self.leader() {
@@ -178,7 +181,7 @@ impl Raft {
         // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0 (`progress.rs`).
         let leader = Leader::new(self.peers(), self.log.last().index + 1, self.now);
         self.change_role(State::Leader(leader), why);
-        // The first heartbeat is sent now. Each tick of the timer calls `schedule_heartbeat` again.
+        // The first heartbeat is sent at the end of this step. Each tick of the timer schedules another one.
         self.schedule_heartbeat();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
         // Extensions (`pre_vote.rs`, `divergence.rs`).

@@ -19,7 +19,7 @@ impl Raft {
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
         let last_new_index = request.last_index();
-        // Extension (`divergence.rs`): refuses a leader whose log differs from this node's committed entries.
+        // Extension (`divergence.rs`): skips compacted entries, and refuses a log that conflicts with committed ones.
         let Some(request) = self.check_for_divergence(leader, request) else { return };
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
@@ -30,15 +30,15 @@ impl Raft {
         }
         // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
         //    entry and all that follow it." Without a conflict nothing is deleted: the request may be a delayed one.
-        let duplicates = entries.iter().take_while(|entry| self.log.id(entry.id.index) == Some(entry.id)).count();
-        if let Some(new) = entries.get(duplicates)
+        let num_existing = entries.iter().take_while(|entry| self.log.id(entry.id.index) == Some(entry.id)).count();
+        if let Some(new) = entries.get(num_existing)
             && let Some(conflicting) = self.log.id(new.id.index)
         {
             self.report_truncated(conflicting, leader, new.id);
             self.ready.records.push(self.log.truncate(conflicting.index));
         }
         // 4. "Append any new entries not already in the log."
-        for entry in entries.drain(duplicates..) {
+        for entry in entries.drain(num_existing..) {
             self.append_entry(entry, Source::Leader(leader));
         }
         // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)."
@@ -193,12 +193,13 @@ impl Raft {
         if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {
             return;
         }
-        // Extension (`damaged_follower.rs`): if the follower once acknowledged `prev`, this rejection may be stale. The
-        // leader then repeats the request to confirm it.
+        // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, it may have lost data. The
+        // leader resets matchIndex, and repeats the request to make sure.
         if !self.confirm_rejection(follower, prev, round) {
             return;
         }
-        // The hint decrements nextIndex by a whole term, instead of by one entry (§5.3). `replicate` then retries.
+        // With the hint, nextIndex skips a whole conflicting term, or jumps to the end of the follower's log (§5.3).
+        // `replicate` then retries.
         let last_of_term = match conflict {
             Conflict::Term(first) => self.log.last_of_term(first.term),
             // The follower has no entry at `prev`.

@@ -1,6 +1,6 @@
 //! The conditions of Figure 2 of the Raft paper, and of its extensions, as small pure functions.
 //!
-//! `election.rs` and `replication.rs` quote each rule of the figure, and call the condition for it here. The conditions
+//! `election.rs` and `replication.rs` quote each rule of the figure, and call these functions for its conditions. They
 //! are trait methods, so that one can be replaced with a wrong version: for the exercises in `tools/play/bugs.rs`, and
 //! for the bugs that the simulation must catch in `tests/simulation/bugs.rs`. A real node uses [`Paper`].
 

@@ -37,7 +37,7 @@ pub struct Raft {
     pub(super) last_applied: Index,
 
     // Figure 2: volatile state on leaders, "reinitialized after election".
-    /// The role. A leader has a [`Progress`] for each follower, with its `next_index` and `match_index`.
+    /// The role. A leader has nextIndex\[\] and matchIndex\[\], as one [`Progress`] per follower (`progress.rs`).
     pub(super) state: State,
 
     // The other fields are not in Figure 2.
@@ -218,8 +218,7 @@ impl Raft {
     ) -> (Raft, Ready) {
         let base = persistent.base;
         assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
-        // `Hello` is this node's handshake line. `since` is the entry that readmitted the node after it lost its data,
-        // or zero if there is none.
+        // Extension (`trust.rs`): this node's handshake line, before any readmission.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
         let mut raft = Raft {
