@@ -151,8 +151,8 @@ impl Claim {
     fn validate(&self) -> Result<(), String> {
         let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
         let is_client = self.subject == Subject::Client;
-        // Upper-case `LEADER` matches the role column. Lower-case `leader` matches a word in the message, where it
-        // often refers to another node. Without a topic or `->`, it is probably a mistake.
+        // `LEADER` matches the role column, but `leader` matches a word in the message, which often refers to another
+        // node. A claim with `leader` but no topic or `->` probably means `LEADER`.
         if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
             return Err("write LEADER in upper case for the node's own role".to_string());
         }

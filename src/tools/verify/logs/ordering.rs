@@ -25,12 +25,12 @@ pub struct LogLine {
     pub is_first: bool,
     /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// Identifies the cluster run under which the line is reported. Differs from `cluster` only for a node that never
-    /// connected to a peer, and so forms a cluster of its own.
+    /// The cluster under which the report lists the line. Equals `cluster`, unless the node never connected to a peer.
+    /// Such a node is checked as a cluster of its own.
     pub run: usize,
 }
 
-/// Concatenates the lines of one node's processes in order. In `processes`, each is paired with the ID of its cluster.
+/// Concatenates the lines of one node's processes in order. `processes` holds (cluster id, lines) pairs.
 pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine> {
     let mut prev_time = Duration::ZERO;
     let mut lines = Vec::new();
