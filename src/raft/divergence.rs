@@ -107,8 +107,8 @@ impl Raft {
         request.entries.iter().find(differs).map(|entry| entry.id)
     }
 
-    /// Handles a leader that has no entry at `index`. This node has asked it to continue there, at the end of this
-    /// node's snapshot.
+    /// Handles a leader that was asked to resume after this node's snapshot, but has no entry at the snapshot's last
+    /// `index`.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
             let leader_entry = EntryId::new(index, 0);

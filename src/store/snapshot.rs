@@ -19,8 +19,8 @@
 //! - The header gives the last included entry (`last`), the log's running checksum up to that entry (`sum`), the index
 //!   up to which sessions are evicted (`evicted`), and the number of items of each kind. The items follow in the same
 //!   order, sorted within each kind.
-//! - A `disk` line gives the id of the data directory that a node must use. `since` is the entry that replaced the
-//!   node's lost directory with this one, or `0@0`.
+//! - A `disk` line gives the id of the data directory that a node must use. If the node was readmitted after losing its
+//!   data, `since` is the entry that readmitted it. Otherwise it is `0@0`.
 //! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
 //!   with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.

@@ -34,7 +34,7 @@ pub struct Replica {
     synced_state: (Term, Role),
     meter: LoadMeter,
     slow_sync: SlowSyncWarning,
-    /// The file `committed`, which survives restarts, is known to cover the log up to this index.
+    /// The last commit index known to be saved in the file `committed`, which survives restarts.
     saved_commit: Index,
     /// True while standard output cannot keep up. Consecutive entries are then printed as one range, in a single line.
     pub is_stdout_slow: bool,
@@ -117,8 +117,8 @@ impl Replica {
     /// rate.
     fn report_extra_heartbeat(&mut self, fact: Fact, ready: &mut Ready) {
         let (at, term, role) = (self.stepped_at, self.raft.current_term(), self.raft.role());
-        // If a follower's last contact with its leader is not now, it has ignored the heartbeat, for example because
-        // the sender has lost its data. Print nothing in that case.
+        // An accepted heartbeat resets a follower's time since contact to zero. Print nothing if the follower ignored
+        // the heartbeat, for example because the sender has lost its data.
         if !ready.events().is_empty()
             || role == Role::Follower && self.raft.time_since_contact() != Some(Duration::ZERO)
         {

@@ -36,8 +36,8 @@ pub struct Terms {
     leaders: BTreeMap<Term, (NodeId, SharedEvent)>,
     starts: BTreeMap<Term, TermStart>,
     committed: BTreeMap<Term, CommittedRange>,
-    /// For each term, the highest entry that any node reported as committed while it was in that term. A term is kept
-    /// only if its entry has a higher index than those of all earlier terms.
+    /// For each term, the highest entry that any node reported as committed while it was in that term. Terms that do
+    /// not raise the commit index are omitted, so the indexes strictly increase.
     max_commits: BTreeMap<Term, (EntryId, SharedEvent)>,
     /// The first line that shows each entry's text.
     texts: HashMap<EntryId, SharedEvent>,
@@ -162,8 +162,9 @@ impl Terms {
         match last_text {
             EntryText::Noop => Some(chain(prev_checksum, *last, Content::Noop)),
             EntryText::Text(text) => Some(chain(prev_checksum, *last, Content::Text(text))),
-            // `Words` is the text of any other command, such as a key/value write. The checksum covers the quoted text,
-            // and the first release escaped fewer characters, so a Unicode escape makes the checksum ambiguous.
+            // `Words` is any other command, such as a key/value write. Its checksum covers the escaped text. If that
+            // has a Unicode escape, the checksum depends on the writer's version: the first release escaped fewer
+            // characters.
             EntryText::Words(command) if command.contains("\\u{") => None,
             EntryText::Words(command) => Some(chain(prev_checksum, *last, Content::Words(command))),
             EntryText::Long { .. } | EntryText::LongWrite { .. } => None,
