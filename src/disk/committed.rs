@@ -24,7 +24,7 @@ const MAX_BYTES: u64 = 64;
 pub(super) struct CommitFile(Option<File>);
 
 impl CommitFile {
-    /// Opens or creates the file. Also returns the end of the committed part of the log, if the file has a valid line.
+    /// Opens or creates the file. Also returns the saved commit (a [`LogEnd`]), if the file has a valid line.
     pub(super) fn open(dir: &Path) -> (CommitFile, Option<LogEnd>) {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(FILE_NAME));
         let saved = file.as_ref().ok().and_then(read);

@@ -1,9 +1,9 @@
 //! The `lines!` macro, which generates an enum's encoder and parser from a table. The table has one row per kind of
-//! line. Here are two rows, each with an example of its line:
+//! line. These two rows describe the lines `truncate from=5` and `ok watching node_1 past=5`:
 //!
 //! ```text
-//! "truncate" Truncate { from } = ["from=" from];                 the line truncate from=5
-//! "ok watching" Watching { node, past } = ["" node PAST past];   the line ok watching node_1 past=5
+//! "truncate" Truncate { from } = ["from=" from];
+//! "ok watching" Watching { node, past } = ["" node PAST past];
 //! ```
 //!
 //! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by

@@ -39,7 +39,7 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
         Command::Append { text, .. } => chain(sum, entry.id, Content::Text(text)),
         Command::Write { write, .. } => {
             let mut text = format!("{} ", write.kind.name());
-            // This uses the quoting with which the entry was first written, so that the checksum never changes.
+            // Entries from the first release keep their legacy quoting here, so that their checksum never changes.
             write.push_strings(&mut text);
             chain(sum, entry.id, Content::Words(&text))
         }

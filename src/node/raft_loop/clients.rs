@@ -1,7 +1,7 @@
 //! Sends the raft loop's replies to the client connections, and logs the CLIENT lines, which describe client requests.
 //!
-//! The replies are built in [`crate::requests`]. An `Answer` is one line for a client, and a `Reply` is either one such
-//! line or a page of several.
+//! The replies are built in [`crate::requests`]. An `Answer` is one line for a client, and a `Reply` is one such line
+//! or a page of several. A `Response` holds an `Answer`, its recipient, and an optional CLIENT line.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +47,7 @@ impl Clients {
     pub fn respond(&mut self, response: Option<Response<ReplyTo>>, replica: &Replica) {
         let Some(Response { client, answer, line, .. }) = response else { return };
         if let Some(line) = line {
+            // `about` is the deduplication key.
             self.report(&line.about, &line.text, replica);
         }
         self.reply(client, answer);
@@ -69,8 +70,7 @@ impl Clients {
         self.reply(to, reply);
     }
 
-    /// Sends a reply. A reply that the raft loop writes to the socket itself is buffered until
-    /// [`Clients::flush_replies`].
+    /// Sends a reply. A reply to a [`ReplyTo::Writer`] is buffered until [`Clients::flush_replies`].
     pub fn reply(&mut self, to: ReplyTo, reply: impl Into<Reply>) {
         match to {
             // An error only means that the connection's thread has stopped waiting.
@@ -109,7 +109,7 @@ impl Clients {
         if replica.is_stdout_slow { self.report(&text, &text, replica) } else { replica.report(Fact::Client { text }) }
     }
 
-    /// Logs the counts of suppressed lines that are due.
+    /// Logs the count of suppressed lines for each time window that has expired.
     pub fn report_suppressed(&mut self, replica: &Replica) {
         for text in self.line_limiter.due_summaries(replica.node.clock.now()) {
             replica.report(Fact::Client { text });

@@ -1,9 +1,9 @@
 //! The event loop and timers of a simulated node, modelled on `node/raft_loop`. The nodes are driven by a user's
 //! script, which the manual calls a *story*.
 //!
-//! `input` queues inputs, and `step` passes them to the algorithm once the disk is idle. A step may produce a *batch*:
-//! records that are written and synced together. `handle_ready` sends the messages that need not wait for the batch.
-//! `finish_sync` writes the batch, executes the remaining effects, and starts the next step.
+//! `handle_inputs` queues inputs, and `step` passes them to the algorithm once the disk is idle. A step may produce a
+//! *batch*: records that are written and synced together. `handle_ready` sends the messages that need not wait for the
+//! batch. `finish_sync` writes the batch, executes the remaining effects, and starts the next step.
 
 use std::time::Duration;
 
@@ -43,8 +43,8 @@ impl VirtualCluster {
         self.handle_ready(id, ready)
     }
 
-    /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. The limits apply
-    /// only in `automatic` mode, which all stories use.
+    /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. Only stories have
+    /// these limits.
     pub fn charge_work(&mut self, work: usize) -> Result<(), String> {
         self.work += work;
         match self.automatic {
@@ -75,6 +75,7 @@ impl VirtualCluster {
     /// Syncs the batch, executes the effects that depend on it, and runs the next step.
     pub fn finish_sync(&mut self, id: NodeId, unsynced: Unsynced) -> Result<(), String> {
         if let Some(batch) = unsynced.batch() {
+            // `installs` is the leader's snapshot to install with the records, if any.
             self.node(id).write(batch.records.clone(), batch.installs)?;
         }
         unsynced.after_sync().into_iter().try_for_each(|effect| self.execute(id, effect))?;
@@ -93,6 +94,7 @@ impl VirtualCluster {
         let node = self.node(id);
         match effect {
             Effect::Install(meta) => node.install(meta)?,
+            // Compacted entries, which are simply dropped here.
             Effect::Free(_) => {}
             Effect::Send(to, message) => self.send(id, to, &message),
             Effect::SendChunk(chunk) => self.send_chunk(id, chunk)?,
@@ -112,7 +114,7 @@ impl VirtualCluster {
                 node.next_heartbeat = Some(now + node.config.heartbeat_interval);
             }
             Effect::Heartbeat(HeartbeatTimer::Stop) => node.next_heartbeat = None,
-            // The algorithm has an input for its own next step.
+            // An input that the algorithm sends to itself.
             Effect::Step(input) => node.inbox.insert(0, input),
         }
         Ok(())

@@ -1,7 +1,8 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
-//! Each line ends with a mark: a checksum tag that encodes a process ID and a sequence number. A `Fact` is the payload
-//! of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on each property.
+//! Each line ends with a mark: a checksum tag that encodes a sequence number and the *run ID* ([`Life`]) of the
+//! process. A `Fact` is the payload of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on
+//! each property.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,14 +32,14 @@ pub struct LiveJudge {
     clusters: Clusters,
     /// The current process of each node.
     running: BTreeMap<NodeId, RunningProcess>,
-    /// The processes that have exited, as (node, process ID).
+    /// The processes that have exited, as (node, run ID).
     exited: BTreeSet<(NodeId, Life)>,
     needs_full_check: bool,
 }
 
 #[derive(Debug)]
 struct RunningProcess {
-    /// The process ID that the marks of its lines encode.
+    /// The run ID in the marks of this process's lines.
     life: Life,
     /// The process's index in [`Clusters`].
     process: usize,
