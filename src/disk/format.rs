@@ -1,7 +1,7 @@
 //! Detects the format version of a data directory, and upgrades older formats.
 //!
-//! The file `format` holds the version number. A directory without it has format 1 or 2, which both predate the file.
-//! Releases that write format 1 ignore the file, so a directory can contain format 1 data even if the file says 2.
+//! The file `format` holds the version number. It was introduced later than format 2, so a directory without it has
+//! format 1 or 2. Format 1 releases ignore the file, so even a directory marked as 2 can contain format 1 data.
 //!
 //! The formats differ in how they store the *trusted disks*: for each node, the id of the data directory it must use.
 //!
@@ -68,9 +68,8 @@ pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
 /// Converts all files of an older format to the current one. Returns whether any file was converted.
 ///
 /// # Errors
-/// Fails without changing anything if a file is corrupt or unreadable, or if `check_owner` rejects the node that a log
-/// file's header names.
-/// If a write fails, some files may already be replaced, and the next startup converts the rest.
+/// Fails without changing anything if a file is corrupt or unreadable, or if `check_owner` rejects the owner of a log
+/// file. If a write fails, some files may already be replaced, and the next startup converts the rest.
 pub(super) fn upgrade(
     dir: &Path,
     files: &Files,

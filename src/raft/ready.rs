@@ -246,7 +246,7 @@ impl Unsynced {
 /// Collects the output during a step.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepOutput {
-    /// Messages that may be sent before the sync, provided that all records are entries.
+    /// Messages that may be sent before the sync, unless metadata such as a vote is still unsynced.
     pub(super) early_messages: Vec<(NodeId, Message)>,
     pub(super) records: Vec<Record>,
     /// The leader's snapshot that this step installs.
@@ -266,8 +266,8 @@ pub(super) struct StepOutput {
 }
 
 impl StepOutput {
-    /// Converts the output to a [`Ready`]. The records, if there are any, become the next batch. While a record other
-    /// than an entry is unsynced, all messages wait for the sync.
+    /// Converts the output to a [`Ready`]. The records, if there are any, become the next batch. If metadata (any
+    /// record except a log entry) is unsynced, all messages wait for the sync.
     pub(super) fn into_ready(mut self, log: &mut Log) -> Ready {
         let records = std::mem::take(&mut self.records);
         let batch = (!records.is_empty()).then(|| {

@@ -28,7 +28,7 @@ impl Raft {
         }
     }
 
-    /// Strips a request of the entries that this node has already compacted, and advances its `prev` and checksum.
+    /// Removes already compacted entries from a request, and advances its `prev` and checksum.
     pub(super) fn skip_compacted_entries(&self, request: &mut AppendEntries) {
         let base = self.log.base();
         if request.prev.index >= base.index {

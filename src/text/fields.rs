@@ -1,5 +1,7 @@
 //! Looks up the `name=value` fields of a response by name, in any order. This lets a client ignore fields that newer
 //! versions add, and tolerate fields that older versions lack.
+//!
+//! A value can have any type that implements [`Word`], the trait for parsing a single token.
 
 use super::error::TextError;
 use super::token::Tokens;

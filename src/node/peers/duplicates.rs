@@ -8,9 +8,8 @@ use std::time::Duration;
 /// Number of consecutive replacements of a still open connection that indicates a second process. One is not enough,
 /// because after a network partition a single process may replace its own connection.
 const REPLACEMENT_THRESHOLD: u32 = 3;
-/// Replacing a connection of at least this age does not count. A single process also appears to replace open
-/// connections if its FIN packets are lost. Unlike two competing processes, it keeps each connection at least this
-/// long.
+/// If its FIN packets are lost, a single process also appears to replace open connections. Unlike two competing
+/// processes, it keeps each connection at least this long, so only younger connections are counted.
 const STABLE_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]

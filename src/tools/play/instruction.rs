@@ -37,7 +37,7 @@ pub enum Instruction<C = Claim> {
     Duplicate(Messages),
     /// A client appends a string to the log, or modifies a key.
     Write(NodeId, Command),
-    /// A client reads the list of this key. If the key is `None`, it reads the strings that `append` has added.
+    /// A client reads the list stored under this key. Without a key, it reads the strings that `append` has added.
     Read(NodeId, Option<Arc<str>>),
     Crash(Vec<NodeId>),
     Restart(Vec<NodeId>),
@@ -70,8 +70,8 @@ pub enum Manner {
 }
 
 impl<C: ReadClaim> Instruction<C> {
-    /// Parses a line. `members.0` is the cluster size, which is 0 before `lab`. `strings` lists the strings that the
-    /// story has used so far.
+    /// Parses a line. `members` parses the node and link arguments, and `C` parses assertions. `members.0` is the
+    /// cluster size, or 0 before `lab`. `strings` lists the strings that the story has used so far.
     pub fn read(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
         if let Some(text) = line.strip_prefix('#') {
             return Ok(Instruction::Words(text.trim().to_string()));

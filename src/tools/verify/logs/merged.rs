@@ -24,8 +24,8 @@ pub struct Logs {
     pub skipped: usize,
     /// The number of skipped duplicates.
     pub repeated: usize,
-    /// The file position of the first run-on line, if any: several lines that have lost their newlines, and cannot be
-    /// separated because they do not end with a checksum tag.
+    /// The first place in the input where lines have lost their newlines and cannot be separated, because they do
+    /// not end with a mark (the checksum tag).
     pub run_on: Option<FilePlace>,
 }
 
