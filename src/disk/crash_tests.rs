@@ -1,7 +1,7 @@
 //! Tests of recovery from a crash at every point of log compaction, and of corruption that no crash can cause.
 //!
-//! - *Rotating* starts a new log file. Its first records, the *opening batch*, name the *base* (the last entry of the
-//!   next snapshot) and repeat the state after it. The snapshot is then written to a temporary file.
+//! - *Rotating* starts a new log file, and writes a snapshot to a temporary file. The snapshot's last entry is the
+//!   *base*. The log file begins with the *opening batch*: a base record, the vote, the identity and any later entries.
 //! - *Publishing* gives the snapshot its final name, and deletes the older files.
 //! - *Installing* replaces the log with a snapshot from the leader.
 //!
@@ -362,7 +362,7 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     let two_bases = edited_log(&|records| records.push(records[0].clone()));
     assert_rejected(&[], &[(1, &wal1), (2, &two_bases)], 2, "only allowed at the start of a file");
     assert_rejected(&[], &[(1, &wal2)], 1, "only allowed at the start of a file");
-    // An interrupted install is discarded, unless more was written after it.
+    // An interrupted install leaves a log file without its snapshot. It is discarded, unless more was written after it.
     let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
     let missing_base = encode_log(&OWNER, &[vec![unknown_base.clone(), vote(1, 1)]]).0;
     assert_eq!(recover(&[], &[(1, &wal1), (2, &missing_base)]).unwrap().discard, [2]);

@@ -21,7 +21,7 @@ pub struct Disk {
 
 /// The cluster id and the registered disks. Like the state machine, they are derived from the committed entries.
 ///
-/// A log from version 1 of the on-disk format registers no disks until it gets a leader of a newer version. Until then,
+/// A log in version 1 of the on-disk format registers no disks until an upgraded node becomes leader. Until then,
 /// `disks` also contains the disks that peers have announced in their hellos.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {

@@ -1,5 +1,5 @@
-//! Checks a simulated run for violations of Raft's safety properties. This implements assertions such as
-//! `never judge: election-safety`. It uses [`Audit`], the checker behind `client verify`.
+//! Checks a simulated run for violations of Raft's safety properties, using [`Audit`], the checker of `client verify`.
+//! For example, the script line `never judge: election-safety` asserts that no term has two leaders.
 
 use std::sync::Arc;
 

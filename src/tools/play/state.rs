@@ -50,7 +50,7 @@ pub struct ClientAnswer {
 /// An observable event of a run.
 #[derive(Debug)]
 pub enum TraceItem {
-    /// An action that counts towards the user's [`Score`](super::Score), such as a delivery or a timeout.
+    /// A user action, such as delivering a message or firing a timer. [`Score`](super::Score) counts these.
     Move,
     /// A node logged this event, formatted as this line.
     Logged(Event, String),
@@ -123,10 +123,11 @@ pub struct VirtualCluster {
     pub window: Window,
     pub nodes: BTreeMap<NodeId, VirtualNode>,
     pub in_flight: Vec<Envelope>,
+    /// The links that are currently cut.
     pub cuts: Cuts,
     /// The id of the next message.
     pub next_id: u64,
-    /// The computation that the story has used so far. `node_loop` defines the unit and the limit.
+    /// The simulation's cost so far. `node_loop` defines the unit and the limit.
     pub work: usize,
     /// The events since the caller last drained this list.
     pub trace: Vec<TraceItem>,

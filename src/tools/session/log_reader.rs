@@ -65,6 +65,7 @@ impl Exchange for LogReader {
         (self.next, self.request) = (None, None);
     }
 
+    /// Returns the page request if it has not been sent yet, and marks it as sent.
     fn unsent(&mut self) -> Vec<Request> {
         let from = self.next.or(self.last.as_ref().map(|(id, _)| id.index)).unwrap_or(self.from);
         self.request.get_or_insert_with(|| Question::page(Request::Log { from, local: self.local })).unsent()
@@ -79,6 +80,7 @@ impl Exchange for LogReader {
         })
     }
 
+    /// Always `false`, because a reader sends no writes.
     fn may_be_committed(&self) -> bool {
         false
     }
