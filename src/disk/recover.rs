@@ -1,8 +1,8 @@
 //! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O.
 //!
 //! A *batch* is a group of records that is written and synced together. A *torn write* is a batch that a crash left
-//! incomplete. Every file but the first has an *opening batch* after its header. That batch names the *base*, the last
-//! entry of the file's snapshot, and repeats the state after it.
+//! incomplete. Every file but the first has an *opening batch* after its header. It holds the *base* (the last entry in
+//! the file's snapshot), the term and vote, the registered disks, and all entries after the base.
 
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned};
 use crate::types::SnapshotMeta;

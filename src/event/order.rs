@@ -127,7 +127,7 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct CauseLine {
     cause: Cause,
-    /// The index of the last entry that the cause applies to. For a cause without entries, the line's time in ms.
+    /// The search key: the index of the cause's last entry, or the line's time in ms if the cause has no entries.
     last: i128,
     stream: usize,
     /// The index of the line within its stream.
@@ -185,7 +185,7 @@ fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
     let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
     let mut is_blocked = vec![false; streams.len()];
     while let Some(Reverse((_, first_id, position))) = heads.pop() {
-        // The blocked lines. Each waits for a cause in the stream of the next item on the stack.
+        // A stack of blocked lines. Each waits for a cause in the stream of the line above it.
         let mut stack = vec![(first_id, position)];
         while let Some((mut stream_id, position)) = stack.pop() {
             is_blocked[stream_id] = false;

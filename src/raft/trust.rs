@@ -55,7 +55,7 @@ impl Raft {
 
     /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
-        // The new hello replaces any earlier distrust between the two nodes.
+        // Forget any earlier distrust between the two nodes, and decide again from the new hello.
         self.trust.forget_distrust(hello.node);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
@@ -135,6 +135,7 @@ impl Raft {
     pub(super) fn register_disks(&mut self) {
         let State::Leader(_) = self.state else { return };
         let Some(command) = self.disks_to_register() else { return };
+        // `NamesDisks` labels the entry as a disk registration in the log output.
         self.append_internal_entry(command, Source::NamesDisks);
     }
 

@@ -20,7 +20,7 @@ use crate::types::NodeId;
 
 /// The maximum number of lines across all files, which are all held in memory.
 pub const MAX_LINES: usize = 2_000_000;
-/// The maximum length of a log line. Longer lines are skipped in chunks.
+/// The maximum length of a log line. Longer input lines are read in chunks.
 const MAX_LINE_BYTES: usize = 64 * 1024;
 /// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
 const MAX_WIDTH: usize = 1000;
