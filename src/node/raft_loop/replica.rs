@@ -106,7 +106,7 @@ impl Replica {
         let heartbeat_line = inputs.iter().find_map(|input| extra_heartbeat::log_line(&self.raft, input));
         let mut ready = self.raft.step(self.stepped_at, inputs);
         heartbeat_line.into_iter().for_each(|fact| self.report_extra_heartbeat(fact, &mut ready));
-        self.use_ranges_if_needed(&mut ready);
+        self.merge_lines_if_stdout_slow(&mut ready);
         if let Some(elapsed) = self.raft.time_since_contact() {
             self.last_contact = Some(self.stepped_at.saturating_sub(elapsed));
         }
@@ -131,7 +131,7 @@ impl Replica {
     }
 
     /// Merges the lines of consecutive entries while standard output cannot keep up. Reports when that starts and ends.
-    fn use_ranges_if_needed(&mut self, ready: &mut Ready) {
+    fn merge_lines_if_stdout_slow(&mut self, ready: &mut Ready) {
         let needs_ranges = self.node.log.needs_ranges(self.is_stdout_slow, ready.events().len());
         if std::mem::replace(&mut self.is_stdout_slow, needs_ranges) != needs_ranges {
             let text = match needs_ranges {

@@ -265,11 +265,11 @@ impl Audit {
             process.connected.extend((state == PeerState::Connected).then_some((peer, disk)));
         }
         let size = self.size.filter(|_| line.role == Role::Leader)?;
-        let disk = if let Fact::Replicated { on, .. } = &line.fact { process.disk_of(*on) } else { None };
+        let disk = if let Fact::Replicated { on: peer, .. } = &line.fact { process.disk_of(*peer) } else { None };
         if let Some(leader_state) = &mut process.leader_state {
             match &line.fact {
-                Fact::Replicated { last, on, .. } => {
-                    disk.into_iter().for_each(|disk| self.cross_checks.record_replica_claim(line, *on, disk, *last));
+                Fact::Replicated { last, on: peer, .. } => {
+                    disk.into_iter().for_each(|disk| self.cross_checks.record_replica_claim(line, *peer, disk, *last));
                 }
                 Fact::Commit { .. } => self.count_check(Property::CommitByMajority),
                 _ => {}
