@@ -413,7 +413,7 @@ fn flipped_bit_in_a_later_file_is_detected() {
 }
 
 #[test]
-fn corrupt_snapshot_is_rejected_unchanged() {
+fn corrupt_snapshot_is_rejected_and_not_modified() {
     let dir = TempDir::new();
     let (wal, _, _) = rotated_log(&dir, true);
     drop(wal);

@@ -123,7 +123,7 @@ impl Raft {
     /// while its standard output cannot keep up.
     pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
         ready.events().dedup_by(|next, event| {
-            let is_same_role = (event.term, event.role) == (next.term, next.role);
+            let same_term_and_role = (event.term, event.role) == (next.term, next.role);
             let (range, next) = match (&mut event.fact, &next.fact) {
                 (Fact::Commit { span }, Fact::Commit { span: next }) => (span, next),
                 (Fact::Append { span, source }, Fact::Append { span: next, source: next_source })
@@ -137,7 +137,7 @@ impl Raft {
             // the checksum is gone, and the lines stay separate.
             let last = next.last;
             let can_merge =
-                is_same_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
+                same_term_and_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
             if can_merge {
                 // `closing` is the text of the span's last entry.
                 (range.last, range.closing, range.sum) =
