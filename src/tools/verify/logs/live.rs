@@ -40,9 +40,9 @@ pub struct LiveJudge {
 #[derive(Debug)]
 struct RunningProcess {
     /// The run ID in the marks of this process's lines.
-    life: Life,
+    run_id: Life,
     /// The process's index in [`Clusters`].
-    process: usize,
+    index: usize,
     /// The sequence number of the last line.
     last_seq: u64,
     /// The number of lines received.
@@ -83,19 +83,19 @@ impl LiveJudge {
     /// Updates the node's current process. Returns `false` unless the line continues that process or begins a new one.
     fn advance_process(&mut self, mark: MarkInfo, event: &Event) -> bool {
         let node = event.node;
-        if let Some(RunningProcess { life, is_confirmed, .. }) = self.running.get(&node)
-            && *life != mark.life
+        if let Some(RunningProcess { run_id, is_confirmed, .. }) = self.running.get(&node)
+            && *run_id != mark.life
         {
             if !is_confirmed {
                 return false;
             }
-            self.exited.insert((node, *life));
+            self.exited.insert((node, *run_id));
             self.running.remove(&node);
         }
         let is_new = !self.running.contains_key(&node);
         let running = self.running.entry(node).or_insert_with(|| {
-            let process = self.clusters.add_process();
-            RunningProcess { life: mark.life, process, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
+            let index = self.clusters.add_process();
+            RunningProcess { run_id: mark.life, index, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
         });
         if mark.number <= running.last_seq || self.exited.contains(&(node, mark.life)) {
             return false;
@@ -110,7 +110,7 @@ impl LiveJudge {
         running.last_seq = mark.number;
         running.line_count += 1;
         running.is_confirmed |= running.line_count >= MIN_LINES_WITHOUT_START;
-        self.clusters.observe(running.process, event);
+        self.clusters.observe(running.index, event);
         true
     }
 
