@@ -17,7 +17,7 @@ impl Raft {
     pub(super) fn start_pre_vote(&mut self, reason: Reason) {
         self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), reason);
         self.reset_election_timer();
-        self.request_votes(self.current_term() + 1, |last, voter| Body::PreVote { last, voter });
+        self.request_votes(self.current_term() + 1, |last, voter_disk| Body::PreVote { last, voter: voter_disk });
         self.start_election_if_pre_vote_won();
     }
 

@@ -38,10 +38,14 @@ impl VirtualCluster {
         self.handle_inputs(id, inputs)
     }
 
-    /// Records the reply to the request with this label. `words` is its text, and `place` the appended entry, if any.
-    fn record_reply(&mut self, request: String, words: String, place: Option<EntryId>) {
-        self.work += request.len() + words.len();
-        self.trace.push(TraceItem::Client { at: self.now, request, answer: Some(ClientAnswer { words, place }) });
+    /// Records the reply to the request with this label. `entry_id` is the appended entry, if any.
+    fn record_reply(&mut self, label: String, text: String, entry_id: Option<EntryId>) {
+        self.work += label.len() + text.len();
+        self.trace.push(TraceItem::Client {
+            at: self.now,
+            request: label,
+            answer: Some(ClientAnswer { words: text, place: entry_id }),
+        });
     }
 
     /// Replies to a request that the algorithm has rejected.
