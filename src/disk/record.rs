@@ -75,7 +75,7 @@ fn is_readable(record: &Record) -> bool {
         }
         Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
         Record::Entry(entry) => {
-            // `born` is a log index that was committed when the session was created. It is part of the client id.
+            // `born` is the session's creation time, expressed as a committed log index.
             let session_ok = |session: &Option<Session>| {
                 session.is_none_or(|session| in_range(session.seq) && session.client.born <= MAX_NUMBER)
             };
@@ -97,8 +97,8 @@ fn is_readable(record: &Record) -> bool {
 
 /// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else.
 ///
-/// Never scans beyond the end of an entry's text. After a damaged line, `log_text.rs` tries this parser at many
-/// offsets, and would otherwise take quadratic time.
+/// Never scans past the end of an entry, even if `text` continues. After a damaged line, `log_text.rs` tries this
+/// parser at many offsets, and would otherwise take quadratic time.
 pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;

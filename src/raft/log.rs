@@ -18,16 +18,15 @@ pub struct Log {
     entries: VecDeque<Entry>,
     /// `checksums[i]` is the running checksum up to `entries[i]`.
     checksums: VecDeque<u32>,
-    /// A copy of the few entries that tell which data directory ("disk") each node has. They let the cluster detect a
-    /// node that has lost its data ([`crate::trust`]).
+    /// Copies of the few entries that register each node's data directory. [`crate::trust`] uses them to detect a node
+    /// that has lost its data.
     registrations: DiskEntries,
     /// The entries up to this index were loaded at startup, and have not been replaced since.
     recovered_index: Index,
     /// The entries up to this index are synced to disk.
     durable_index: Index,
-    /// The batches that are being written, oldest first, each with its number and the last index that it makes durable.
-    /// A truncation lowers these indexes: an entry that is appended after it is not in these batches, even if it reuses
-    /// one of their indexes.
+    /// The batches that are being written, oldest first: each batch's number, and the last index that it makes durable.
+    /// Truncation lowers these indexes, so that a batch does not cover a later entry that reuses an index.
     pending_batches: VecDeque<(u64, Index)>,
     /// The number of the last batch, or 0 at startup.
     last_batch_number: u64,
@@ -45,6 +44,7 @@ impl Log {
         log
     }
 
+    /// Adds an entry, and extends the running checksum. `Names` and `Readmit` entries register data directories.
     fn push(&mut self, entry: Entry) {
         self.checksums.push_back(chain_entry(self.checksum(self.last().index), &entry));
         if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
@@ -213,7 +213,7 @@ impl Log {
 mod tests {
     use super::*;
 
-    /// The term starts inside the snapshot, so the base is the earliest known entry of it.
+    /// The term starts inside the snapshot. The search returns the base only for the base's own index.
     #[test]
     fn first_of_term_stops_at_the_base() {
         let mut log = Log::default();
@@ -224,8 +224,8 @@ mod tests {
         assert_eq!([2, 3].map(|index| log.first_of_term_at(index).index), [2, 3]);
     }
 
-    /// A finished write must not count for an entry that has replaced the written one, even with the same index and
-    /// term. This is the scenario of etcd's test `async_storage_writes_append_aba_race`.
+    /// A completed write must not make a replacement entry durable, even one with the same index and term. This is the
+    /// scenario of etcd's test `async_storage_writes_append_aba_race`.
     #[test]
     fn completed_write_does_not_cover_replaced_entries() {
         let mut log = Log::default();

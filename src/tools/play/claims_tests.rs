@@ -9,7 +9,7 @@ const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
 fn failure(story: &str) -> Option<String> {
     let run = super::super::story(story);
-    // `wrong` is the parse or execution error, and `broken()` lists the failed claims.
+    // `wrong` is the parse or execution error.
     run.wrong.clone().or_else(|| run.failed_claims().pop())
 }
 
@@ -160,6 +160,7 @@ fn a_claim_is_shifted_and_formatted_as_a_sentence() {
         (true, "client: append \"x\" ok", "the client never got the answer ok for \"x\""),
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
+        // `Members` holds the cluster size.
         let claim = Claim::read(never, text, Members(3), None).unwrap();
         // `after` adds 10 to each index and 5 to each term, as if the story had started after entry 10@5.
         assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), sentence);

@@ -116,7 +116,7 @@ impl VirtualNode {
 }
 
 impl VirtualCluster {
-    /// Replaces the node's committed entries with a snapshot. This starts a new log file and drops the older ones.
+    /// Replaces the node's committed entries with a snapshot. Starts a new log file, and drops the older files.
     pub fn compact(&mut self, id: NodeId) -> Result<(), String> {
         let node = self.node(id);
         let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;

@@ -36,9 +36,9 @@ struct RequestedWrite {
 /// A query for the entries that contain a given string. [`Entries::seek`] builds it.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
-    /// Their texts, for those entries that log lines show in full.
+    /// The texts of the matching entries, except those that are abbreviated in the log output.
     texts: Vec<&'a EntryText>,
-    /// Their ids. There are several if the string was appended more than once.
+    /// The ids of the matching entries. There are several if the string was appended more than once.
     ids: BTreeSet<EntryId>,
 }
 
@@ -61,7 +61,7 @@ impl Entries {
                         self.assign_id(event.node, &span.opening, span.first);
                         self.assign_id(event.node, &span.closing, span.last);
                     }
-                    // Neither a leader's entry that registers the nodes' disks nor a follower's copies are new writes.
+                    // Disk registrations and entries replicated from the leader are not new writes.
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
             }
@@ -82,6 +82,7 @@ impl Entries {
     pub fn seek(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
         for write in self.writes.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
+            // `Text` is an appended string, and `Words` is another command, such as a put.
             let is_unabridged = matches!(write.text, EntryText::Text(_) | EntryText::Words(_));
             if is_unabridged && !query.texts.contains(&&write.text) {
                 query.texts.push(&write.text);

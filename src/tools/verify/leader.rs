@@ -10,7 +10,7 @@ use super::terms::contradiction;
 use crate::event::{Fact, Span};
 use crate::types::{DiskId, Index, NodeId, majority};
 
-/// A node's connected peers. Each has the ID of its data directory, if the PEER line for the connection shows one.
+/// Maps each connected peer to the id of the peer's data directory, if the PEER line shows one.
 pub type ConnectedPeers = BTreeMap<NodeId, Option<DiskId>>;
 
 /// The state of a leader, reconstructed from its lines since the election.
@@ -32,7 +32,8 @@ impl LeaderState {
         LeaderState { match_indexes: BTreeMap::new(), term_start: None, owes_heartbeat, evidence }
     }
 
-    /// Checks the leader's next line, in a cluster of `size` nodes.
+    /// Checks the leader's next line, in a cluster of `size` nodes. `snapshot_index` is the last index in the leader's
+    /// snapshot. If it is unknown, gaps between REPLICATED lines are not checked.
     pub fn observe(
         &mut self,
         line: &SharedEvent,
@@ -59,6 +60,7 @@ impl LeaderState {
                 self.term_start.get_or_insert(span.last.index);
             }
             Fact::Replicated { first, last, on, .. } => {
+                // `on` is the follower that has stored the entries.
                 let match_index = self.match_indexes.entry(*on).or_default();
                 let next_index = snapshot_index.map(|snapshot_index| snapshot_index.max(*match_index) + 1);
                 *match_index = last.index.max(*match_index);
