@@ -5,9 +5,9 @@
 //! twice in one term, or help a majority to lose committed entries (rethinkdb #5289).
 //!
 //! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
-//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1). The
-//! no-op entry at the start of a term registers every disk that the leader knows and that is not yet registered
-//! (`Command::Names`). From then on, a node is trusted only if it presents its registered disk. Messages from an
+//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1). If a
+//! new leader knows of unregistered disks, it starts its term with an entry that registers them (`Command::Names`)
+//! instead of a plain no-op. From then on, a node is trusted only if it presents its registered disk. Messages from an
 //! untrusted process change no persistent state. The process is sent a *refusal* that names the registered disk, and is
 //! forgotten when its connection closes.
 //!
@@ -99,8 +99,8 @@ impl Trust {
         self.last_hello.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// Returns the peer's disk for display, or `None` if the peer is not currently trusted. An untrusted disk is shown
-    /// only in an ERROR line.
+    /// Returns the peer's disk for display, or `None` if the peer is not currently trusted. Untrusted disks are
+    /// displayed only in error messages.
     pub fn trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.last_hello.get(&peer).filter(|_| !self.untrusted.contains_key(&peer)).map(|hello| hello.disk.id)
     }
@@ -109,7 +109,6 @@ impl Trust {
     /// has arrived, or if the message is still incomplete.
     pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
         let node = from.node;
-        // `shown_term` is the latest term in which, judging by the message, the sender has a log entry.
         let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::proven_log_term), log) else {
             self.untrusted.remove(&node);
             let prev = self.last_hello.get(&node).copied();
@@ -175,6 +174,7 @@ impl Trust {
             return Err(Reason::NewDisk { peer: *peer });
         }
         let readmit_term = self.identity.last_readmission(self.local.node).term;
+        // `CameBack` means that this node was readmitted in `term` or later.
         if term <= readmit_term { Err(Reason::CameBack { term: readmit_term }) } else { Ok(()) }
     }
 

@@ -70,9 +70,9 @@ impl fmt::Display for EntryId {
 /// index and a nonce, for example `17-9f3a01c2d4e5f607`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
-    /// The session's creation time, as a log index that was already committed then. All entries of the session come
-    /// after it. The state machine uses it to tell a new session from an evicted one, so opening a session needs no log
-    /// entry (see store/sessions.rs).
+    /// A log index that was already committed when the session was created. All entries of the session come after it.
+    /// The state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry
+    /// (see store/sessions.rs).
     pub born: Index,
     /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,

@@ -32,8 +32,8 @@ pub struct Message {
 }
 
 impl Message {
-    /// Returns the latest term for which this message proves that the sender has a log entry, or 0 if it proves none.
-    /// For a leader this is its current term, because a leader starts its term by appending an entry.
+    /// Returns the term of the newest entry that the sender must have, judging by this message, or 0 if unknown. For a
+    /// leader this is its current term, because a leader starts its term by appending an entry.
     pub fn proven_log_term(&self) -> Term {
         match self.body.kind() {
             Kind::FromLeader => self.term,
@@ -87,8 +87,8 @@ pub enum Body {
     /// RequestVote arguments (Figure 2, §5.2).
     ///
     /// - `last`: `lastLogIndex` and `lastLogTerm`.
-    /// - `voter` (extension): the receiver's disk id according to its readmit entry, if the sender knows of one. The
-    ///   receiver may not have that entry yet, so a matching id tells it that it may vote again.
+    /// - `voter` (extension): if the sender knows that the receiver was readmitted, the receiver's new disk id. A
+    ///   matching id allows the receiver to vote again, even if it does not have the readmit entry yet.
     RequestVote { last: EntryId, voter: Option<DiskId> },
     /// RequestVote results (Figure 2). `granted` is `voteGranted`.
     RequestVoteReply { granted: bool },

@@ -49,7 +49,7 @@ pub fn push_entry(out: &mut String, entry: &Entry) {
     push_command(out, &entry.command);
 }
 
-/// Parses an entry written by [`push_entry`]. Its index and term must be at least 1.
+/// Parses an entry written by [`push_entry`]. Its id must be that of a real entry: index and term are at least 1.
 pub fn read_entry(tokens: &mut Tokens) -> Result<Entry, TextError> {
     Ok(Entry { id: read_real_id(tokens)?, command: read_command(tokens)? })
 }

@@ -79,8 +79,8 @@ impl Compaction {
         }
     }
 
-    /// Starts a snapshot when the log is long. If that would free too little space, it may rotate the log instead. Call
-    /// it only when everything is synced, because the new log file starts with the state in memory.
+    /// Starts a snapshot when the log is long. If a snapshot would free too little space, at most rotates the log.
+    /// Everything must be synced before this call, because the new log file starts with the state in memory.
     pub fn compact_if_due(&mut self, replica: &mut Replica) -> Result<(), DiskError> {
         let Replica { raft, wal, store, .. } = &*replica;
         let files = LogFiles { grown_bytes: wal.grown_bytes(), limit: self.min_log_bytes };

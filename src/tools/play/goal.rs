@@ -35,8 +35,8 @@ pub struct Score {
 impl Score {
     /// Computes the score, or returns `None` if there are no goals.
     ///
-    /// `moves` holds the move count at each output line of the run, followed by the total. `setup_moves` is the number
-    /// of moves before the first goal. `holds` checks a claim against a range of lines.
+    /// `setup_moves` is the number of moves before the first goal. `moves` contains the move count at each output line
+    /// of the run, followed by the total. `holds` checks a claim against a range of lines.
     pub fn of(
         goals: &[Goal],
         setup_moves: usize,

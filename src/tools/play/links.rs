@@ -1,7 +1,7 @@
 //! The simulated network: sends, delivers, drops and duplicates messages, and cuts and heals links.
 //!
-//! A [`Direction`] is a one-way link, as `(from, to)`. In `automatic` mode, a link behaves like a connection: cutting
-//! it loses its messages. Otherwise they stay in flight, and a test decides what happens to them.
+//! A [`Direction`] is a one-way link, as `(from, to)`. A *story* (a user's script) runs in `automatic` mode, where
+//! cutting a link loses its messages. Most tests leave that mode off, so the messages stay in flight.
 
 use super::members::Direction;
 use super::network;
@@ -26,7 +26,7 @@ impl VirtualCluster {
         }
         let mut line = String::new();
         peer::encode(message, &mut line);
-        // Sent bytes count towards the story's limit on computation.
+        // Sent bytes count towards the story's work budget.
         self.work += line.len();
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
         let (hello, id) = (self.hello(from), self.next_id());
@@ -75,7 +75,7 @@ impl VirtualCluster {
             self.work += original.line.len();
             self.in_flight.push(Envelope { id, ..original });
         }
-        // Adds no further cost, but fails if the copies exceed the limit on computation or on messages in flight.
+        // Adds no further cost, but fails if the copies exceed the work budget or the limit on messages in flight.
         self.charge_work(0)
     }
 
