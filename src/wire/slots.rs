@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn take_soon_waits_for_a_slot_and_spares_new_connections() -> io::Result<()> {
+    fn wait_for_slot_blocks_and_spares_new_connections() -> io::Result<()> {
         let (streams, _clients) = connect_pairs(4)?;
         let slots = Slots::new(2);
         let first = slots.wait_for_slot(&streams[0], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;

@@ -149,11 +149,11 @@ impl ReadClaim for Claim {
 impl Claim {
     /// Returns an error if no line can ever contain these words in this order.
     fn validate(&self) -> Result<(), String> {
-        let kinds: Vec<&str> = self.words.iter().map(Word::kind).collect();
+        let tokens: Vec<&str> = self.words.iter().map(Word::kind).collect();
         let is_client = self.subject == Subject::Client;
         // `LEADER` matches the role column, but `leader` matches a word in the message, which often refers to another
         // node. A claim with `leader` but no topic or `->` probably means `LEADER`.
-        if !is_client && kinds.contains(&"leader") && !kinds.iter().any(|kind| *kind == "->" || is_topic(kind)) {
+        if !is_client && tokens.contains(&"leader") && !tokens.iter().any(|token| *token == "->" || is_topic(token)) {
             return Err("write LEADER in upper case for the node's own role".to_string());
         }
         let formats: Vec<String> = match is_client {
@@ -161,14 +161,14 @@ impl Claim {
                 REQUESTS.iter().flat_map(|request| REPLIES.map(|reply| format!("{request} values {reply}"))).collect()
             }
             // Without a topic, only the columns can match. `LEADER t1` is invalid: the term comes before the role.
-            false if kinds.iter().all(|kind| fits_any_topic(kind)) => vec![format!("{COLUMNS} values")],
+            false if tokens.iter().all(|token| fits_any_topic(token)) => vec![format!("{COLUMNS} values")],
             false => LINE_FORMATS.iter().map(|format| format!("{COLUMNS} {format}")).collect(),
         };
-        if formats.iter().any(|format| matches_format(format, &kinds, is_client)) {
+        if formats.iter().any(|format| matches_format(format, &tokens, is_client)) {
             return Ok(());
         }
         let count_shared =
-            |format: &&String| kinds.iter().filter(|kind| format.split(' ').any(|word| word == **kind)).count();
+            |format: &&String| tokens.iter().filter(|token| format.split(' ').any(|word| word == **token)).count();
         let source = if is_client { "a client receives" } else { "a node prints" };
         let nearest = formats
             .iter()
@@ -229,11 +229,11 @@ impl Claim {
             _ => None,
         };
         let words = || self.words.iter().zip(&entry_sets);
-        let kinds: Vec<&str> = self.words.iter().map(Word::kind).filter(|kind| !fits_any_topic(kind)).collect();
+        let tokens: Vec<&str> = self.words.iter().map(Word::kind).filter(|token| !fits_any_topic(token)).collect();
         let mut evidence = Vec::new();
         for (index, event, text) in run.clone() {
             let Some(source) = source_of(event) else { continue };
-            if !topic_can_match(&kinds, event, text) || !words().all(matcher(event, text, entries)) {
+            if !topic_can_match(&tokens, event, text) || !words().all(matcher(event, text, entries)) {
                 continue;
             }
             if self.never {
@@ -257,18 +257,18 @@ impl Claim {
     }
 }
 
-/// Returns whether the line's topic is compatible with the claim, whose words are given as in [`Word::kind`]. `VOTE`
-/// without `pre-vote` does not match a pre-vote line.
-fn topic_can_match(kinds: &[&str], event: Option<&Event>, text: &str) -> bool {
+/// Returns whether the line's topic is compatible with a claim's `tokens` (see [`Word::kind`]). `VOTE` without
+/// `pre-vote` does not match a pre-vote line.
+fn topic_can_match(tokens: &[&str], event: Option<&Event>, text: &str) -> bool {
     let Some(topic) = event.map(|event| event.fact.topic()) else { return true };
     let is_pre_vote = topic == "VOTE" && text.contains(" pre-vote ");
-    let accepts_pre_vote = kinds.is_empty() || kinds.contains(&"pre-vote");
-    (!is_pre_vote || accepts_pre_vote) && kinds.iter().all(|kind| *kind == topic || !is_topic(kind))
+    let accepts_pre_vote = tokens.is_empty() || tokens.contains(&"pre-vote");
+    (!is_pre_vote || accepts_pre_vote) && tokens.iter().all(|token| *token == topic || !is_topic(token))
 }
 
 /// Returns true for words that do not narrow down the topic: a node, a term, a role column, a string or an entry id.
-fn fits_any_topic(kind: &str) -> bool {
-    ["node_1", "t1", "LEADER", "text", "entry"].contains(&kind)
+fn fits_any_topic(token: &str) -> bool {
+    ["node_1", "t1", "LEADER", "text", "entry"].contains(&token)
 }
 
 /// Returns true if `word` can appear in the TOPIC column.
@@ -360,12 +360,12 @@ impl Word {
     }
 }
 
-/// Returns whether `format` contains `kinds` (see [`Word::kind`]) in order. Unless `values_in_order` is set, strings
+/// Returns whether `format` contains `tokens` (see [`Word::kind`]) in order. Unless `values_in_order` is set, strings
 /// and entry ids may appear anywhere.
-fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
+fn matches_format(format: &str, tokens: &[&str], values_in_order: bool) -> bool {
     let mut rest = format.split(' ').peekable();
-    let mut consume = |kind: &str| {
-        let is_value = matches!(kind, "text" | "entry");
+    let mut consume = |token: &str| {
+        let is_value = matches!(token, "text" | "entry");
         if is_value && !values_in_order {
             return format.contains("values");
         }
@@ -373,12 +373,12 @@ fn matches_format(format: &str, kinds: &[&str], values_in_order: bool) -> bool {
             match rest.peek() {
                 None => return false,
                 Some(&"values") if is_value => return true,
-                Some(word) if *word == kind => return rest.next().is_some(),
+                Some(word) if *word == token => return rest.next().is_some(),
                 Some(_) => _ = rest.next(),
             }
         }
     };
-    kinds.iter().all(|kind| consume(kind))
+    tokens.iter().all(|token| consume(token))
 }
 
 /// Returns the keywords allowed in a claim about a node, or about a client if `is_client` is set. Roles, numbers and
