@@ -7,8 +7,8 @@ use crate::tools::play::{Said, story};
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
-fn failure(story: &str) -> Option<String> {
-    let run = super::super::story(story);
+fn failure(script: &str) -> Option<String> {
+    let run = super::super::story(script);
     // `wrong` is the parse or execution error.
     run.wrong.clone().or_else(|| run.failed_claims().pop())
 }
@@ -114,8 +114,8 @@ fn a_string_matches_only_its_own_entry() {
     // Two leaders of one term have different entries with the same id.
     let two_leaders = "lab 3 bug=1\ntimer 1\ntimer 2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\ndeliver 1->3 2->3\ndeliver 3->1 3->2\n\
                append 1 \"SET 5\"\nappend 2 \"SET 7\"\nrun 4s\nsee COMMIT \"SET 5\"\n";
-    let story = super::super::story(two_leaders);
-    let commits = |text: &str| story.lines.iter().any(|line| line.text.contains("COMMIT ") && line.text.contains(text));
+    let run = super::super::story(two_leaders);
+    let commits = |text: &str| run.lines.iter().any(|line| line.text.contains("COMMIT ") && line.text.contains(text));
     for text in ["SET 5", "SET 7"] {
         let word = if commits(text) { "see" } else { "never" };
         assert_eq!(failure(&format!("{two_leaders}{word} COMMIT \"{text}\"")), None);
@@ -149,7 +149,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
 }
 
 #[test]
-fn a_claim_is_shifted_and_formatted_as_a_sentence() {
+fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
     for (never, text, sentence) in [
         (false, "2: t2 VOTE denied to node_3", "node_2 denied its vote to node_3 in term 7"),
         (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that 12@6 is on node_2"),
