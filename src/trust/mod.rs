@@ -272,7 +272,7 @@ impl Trust {
         let reason = |node: NodeId| match self.untrusted.get(&node) {
             _ if node == self.local.node => self.self_distrust_reason(log).or(self.unregistered_reason(node)),
             Some(hello) => self.distrust_reason(hello, 0, log),
-            None => self.unregistered_reason(node).or(self.awaiting_readmit(node, log)),
+            None => self.unregistered_reason(node).or(self.being_readmitted_reason(node, log)),
         };
         let nodes = (1..=self.local.size).map(NodeId);
         nodes.filter_map(|node| Some((node, reason(node)?))).collect()
@@ -376,7 +376,7 @@ impl Trust {
 
     /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. In
     /// both cases, the node does not vote yet.
-    fn awaiting_readmit(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
+    fn being_readmitted_reason(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
         let since = self.identity.last_readmission(node);
         let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
         (self.pending_readmit_id(node, log).is_some() || is_unaware).then_some(Distrust::BeingReadmitted)

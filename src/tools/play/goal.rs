@@ -35,16 +35,16 @@ pub struct Score {
 impl Score {
     /// Computes the score, or returns `None` if there are no goals.
     ///
-    /// `setup_moves` is the number of moves before the first goal. `moves` contains the move count at each output line
-    /// of the run, followed by the total. `holds` checks a claim against a range of lines.
+    /// `setup_moves` is the number of moves before the first goal. `move_counts` has the count at each output line of
+    /// the run, followed by the total. `holds` checks a claim against a range of lines.
     pub fn of(
         goals: &[Goal],
         setup_moves: usize,
-        moves: &[usize],
+        move_counts: &[usize],
         holds: impl Fn(&Claim, Range<usize>) -> bool,
     ) -> Option<Score> {
         let fewest = goals.last()?.min_moves;
-        let line_count = moves.len() - 1;
+        let line_count = move_counts.len() - 1;
         let end = goals.iter().try_fold(0, |previous_end, Goal { claim, line_index, .. }| {
             // A `judge:` claim checks a safety property of the whole run, so it also needs the lines before the goal.
             let from = if claim.asks_judge() { 0 } else { previous_end.max(*line_index) };
@@ -60,7 +60,11 @@ impl Score {
             Some(end)
         });
         let net_moves = |moves: usize| moves.saturating_sub(setup_moves) as u64;
-        Some(Score { moves: net_moves(moves[line_count]), reached: end.map(|end| net_moves(moves[end - 1])), fewest })
+        Some(Score {
+            moves: net_moves(move_counts[line_count]),
+            reached: end.map(|end| net_moves(move_counts[end - 1])),
+            fewest,
+        })
     }
 }
 
