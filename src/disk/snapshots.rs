@@ -283,7 +283,7 @@ impl Stored {
         &self.store
     }
 
-    /// Returns the cluster id in the snapshot, and the id of the data directory ("disk") that each node must use.
+    /// Returns the identity in the snapshot: the cluster id, and the id of each node's registered data directory.
     pub fn identity(&self) -> &Identity {
         self.store.identity()
     }

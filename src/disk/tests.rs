@@ -62,7 +62,7 @@ pub(super) fn entry(index: u64, term: u64, text: &str) -> Record {
 
 /// Returns five batches that contain every kind of record except `Record::Base`, which only later files have.
 fn batches() -> Vec<Vec<Record>> {
-    // `born` is a log index from before the session's first request.
+    // `born` is a log index that was already committed when the session was created.
     let session = Some(Session { client: ClientId { born: 1, nonce: 0xfeed }, seq: 1 });
     let with_session = Command::Append { session, text: "x \"y\" \\ ü\n".into() };
     vec![
@@ -392,8 +392,8 @@ fn failed_write_or_sync_closes_the_log_permanently() {
     }
 }
 
-/// A mock disk that accepts half of any write at offset 0, and fails the first `n` writes at other offsets with
-/// `StorageFull`. The fields are the contents and `n`.
+/// A mock disk that fills up in the middle of a write. At offset 0 it accepts only half of the bytes. Later writes fail
+/// with `StorageFull`, as many times as the second field specifies.
 struct FullDisk(Cursor<Vec<u8>>, u32);
 
 impl Write for FullDisk {
@@ -460,7 +460,6 @@ fn a_long_log_loads_in_linear_time() {
         let records: Vec<Record> = (1..=entries).map(|i| entry(i as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
         let (log, _) = encode_log(&OWNER, &batches);
-        // `work_time` is this thread's CPU time.
         let start = work_time();
         assert_eq!(scan(&log).unwrap().persistent.entries.len(), entries);
         work_time() - start

@@ -51,7 +51,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     {
         let prefix = reader.buffered().to_vec();
         drop(reader);
-        // HTTP on this port is XML-RPC from the lab's Python client.
+        // The first line is an HTTP request line. On this port, that means XML-RPC from the lab's Python client.
         return lab_client::serve(conn, prefix, &slot);
     }
     node.gate.wait_if_paused();
@@ -130,7 +130,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
     }
     let mut last_reported = Instant::now();
     let error = loop {
-        // While a long message arrives over a slow link, tell the raft loop that the peer is alive.
+        // A long message may arrive slowly. Meanwhile, `Input::Arriving` tells the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
             node.gate.wait_if_paused();
             if last_reported.elapsed() >= PROGRESS_NOTICE_INTERVAL
@@ -144,7 +144,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
         }
         let line = match reader.read() {
             Ok(Line::Complete(line)) => line,
-            // A killed peer may leave a partial message, which is not an error.
+            // A killed peer may leave a partial line (`Cut`), which is not an error.
             Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => break None,
             Err(error) => break Some(error.to_string()),
         };

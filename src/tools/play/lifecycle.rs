@@ -88,7 +88,7 @@ impl VirtualCluster {
 
     /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
-        // A story's score counts the user's moves, such as restarts and crashes.
+        // A `Move` records one user action in the trace.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
         self.exchange_hellos(id)?;

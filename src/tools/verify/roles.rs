@@ -10,7 +10,7 @@ pub fn check_role(event: &Event) -> Option<String> {
         Fact::Start { .. } | Fact::HeartbeatReceived { .. } | Fact::Installed { .. } => &[Follower],
         Fact::Append { source: Source::Leader(_), .. } => &[Follower],
         Fact::Append { .. } | Fact::Replicated { .. } | Fact::HeartbeatSent { .. } => &[Leader],
-        // The requester of a vote logs the reply as `Received` or `Refused`. `pre` means pre-vote.
+        // A candidate logs a yes vote as `Received`, and a no vote as `Refused`. `pre` means pre-vote.
         Fact::VotedForItself { .. } | Fact::Received { pre: false, .. } | Fact::Refused { pre: false, .. } => {
             &[Candidate]
         }
