@@ -61,7 +61,7 @@ impl Restore {
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
         self.check_covered(id)?;
         let previous = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);
-        if id != previous && !follows(previous, id) {
+        if id != previous && !can_precede(previous, id) {
             return Err(format!("a string of {id} after one of {previous}"));
         }
         let (count, bytes) = if id == previous { self.entry_totals } else { (0, 0) };
@@ -127,7 +127,7 @@ impl Restore {
         // `born` is an index that was committed before the session was created, so it precedes all its entries.
         let mut previous = EntryId { index: client.born, term: 0 };
         for id in &state.answers {
-            if !follows(previous, *id) || !is_in_log(*id, self.last) {
+            if !can_precede(previous, *id) || !is_in_log(*id, self.last) {
                 return Err(format!("session {client} has the answer {id} after {previous}"));
             }
             previous = *id;
@@ -160,10 +160,10 @@ impl Restore {
 
 /// Returns whether `id` can be an entry of a log that ends with `last`.
 fn is_in_log(id: EntryId, last: EntryId) -> bool {
-    id == last || (id.index > 0 && id.term > 0 && follows(id, last))
+    id == last || (id.index > 0 && id.term > 0 && can_precede(id, last))
 }
 
 /// Returns whether `later` can come after `earlier` in the same log.
-fn follows(earlier: EntryId, later: EntryId) -> bool {
+fn can_precede(earlier: EntryId, later: EntryId) -> bool {
     earlier.index < later.index && earlier.term <= later.term
 }
