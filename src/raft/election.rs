@@ -15,7 +15,7 @@ use crate::types::{Command, DiskId, EntryId, MAX_NUMBER, NodeId, Role, Term};
 
 // Figure 2: RequestVote RPC, receiver implementation.
 impl Raft {
-    /// `last_log` is lastLogIndex and lastLogTerm. `disk` is only for the extension.
+    /// `last_log` is lastLogIndex and lastLogTerm. Extension: `disk` confirms this node's new disk, if it lost one.
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         // 1. "Reply false if term < currentTerm": `check_term` below has done this.
         let term = self.current_term();
@@ -118,7 +118,7 @@ impl Raft {
         self.report(Fact::VotedForItself { votes: 1, size: self.config.size });
         // "Reset election timer."
         self.reset_election_timer();
-        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id, for the extension below.
+        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id (see `request_votes`).
         self.request_votes(term + 1, |last, disk| Body::RequestVote { last, voter: disk });
         // In a cluster of one node, its own vote is a majority.
         self.become_leader_if_elected();

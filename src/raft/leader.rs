@@ -70,7 +70,7 @@ impl Leader {
         majority_reached(self.progress.values().map(follower_value).chain([leader_value]).collect())
     }
 
-    /// Returns the latest time such that a majority has replied at or after it. The leader counts as replying `now`.
+    /// Returns when the leader last had contact with a majority. Its contact with itself counts as `now`.
     pub fn last_majority_contact(&self, now: Duration) -> Duration {
         self.reached_by_majority(now, |progress| progress.last_contact)
     }

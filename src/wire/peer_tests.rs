@@ -106,7 +106,8 @@ fn inconsistent_messages_are_rejected() {
     }
 }
 
-/// A snapshot's text is already escaped, so quotes and backslashes are the worst case for a chunk.
+/// Quotes and backslashes double in size, and are the worst case for a chunk. Characters that would grow more are
+/// already escaped in the snapshot.
 #[test]
 fn the_largest_messages_fit_a_line() {
     let text = "x".repeat(MAX_APPEND_BYTES / MAX_APPEND_ENTRIES);

@@ -1,4 +1,4 @@
-//! Formats a claim, an assertion about the nodes' log output, as an English sentence. For example,
+//! Formats a claim (an assertion about the nodes' log output) as an English sentence. For example,
 //! `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
 
 use super::{Claim, Subject, Word};

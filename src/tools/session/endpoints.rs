@@ -16,8 +16,8 @@ use crate::wire::client::NodeStatus;
 /// never replies.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the timeout for the next attempt to reach a node, given the duration of the previous attempt. Probes of a
-/// frozen node overlap, so the upper bound on the timeout also limits how many run at once.
+/// Returns the timeout for the next attempt to reach a node, given the duration of the previous attempt. A frozen node
+/// gets a new probe every [`PROBE_TIMEOUT`], so the upper bound also limits the number of probes in flight.
 #[doc(hidden)]
 pub fn next_attempt_timeout(latency: Duration) -> Duration {
     (2 * latency).clamp(PROBE_TIMEOUT, Duration::from_secs(60))
@@ -314,7 +314,7 @@ impl<C> Endpoints<C> {
         !is_known && (list_is_short || is_elsewhere)
     }
 
-    /// Returns the endpoint of `node`, or all candidates if its address is unknown.
+    /// Returns the endpoint of `node`. If that is unknown, returns all endpoints at which no node has replied yet.
     pub fn candidates_for(&self, node: NodeId) -> Vec<&Endpoint<C>> {
         let by_id = self.all.iter().find(|endpoint| endpoint.node == Some(node));
         let by_order =

@@ -5,7 +5,7 @@
 //!
 //! - the node rejects the request, or closes the connection;
 //! - another node is the leader of a newer term;
-//! - the node makes progress but still does not reply, so the connection must be broken;
+//! - probes find the node healthy, but it still does not reply, so the connection must be broken;
 //! - the request needs no leader, and the node is frozen or another node can serve it.
 //!
 //! MongoDB's drivers also monitor each server on a separate connection ("Server Discovery and Monitoring").
@@ -38,15 +38,15 @@ const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// Replaces [`SELECTION_TIMEOUT`] when the client looks for the node that has applied the most entries. It is longer
 /// because that node may reply last.
 const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The connection is considered broken once this many probes show progress at the node but no reply has arrived. With a
-/// fast disk this takes 3 s.
+/// The connection is considered broken once this many probes have found the node healthy, but no reply has arrived.
+/// With a fast disk this takes 3 s.
 const PROBES_UNTIL_BROKEN: u32 = 6;
 /// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
 /// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
-/// Slow requests raise the probe limit to twice `Route::peak_probes`, but at most to this value or to the number of
-/// probes in half the timeout, whichever is larger. 22 probes take 11 s, longer than the 10 s that a node waits for the
-/// end of a request line.
+/// After a slow request, the probe limit rises to twice `Route::peak_probes`. This constant caps it, unless half the
+/// timeout allows more probes. 22 probes take 11 s, longer than the 10 s that a node waits for the end of a request
+/// line.
 const PROBE_LIMIT_CAP: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
@@ -83,8 +83,8 @@ pub struct Route<C> {
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// An estimate of the time needed to send the requests, measured in probes: the highest `progress_probes` of any
-    /// link since the client was last idle.
+    /// The highest `healthy_probes` of any link since the client was last idle. It estimates how long the requests take
+    /// to reach the node.
     peak_probes: u32,
 }
 
@@ -96,9 +96,9 @@ struct Link<C> {
     status: NodeStatus,
     /// Whether the last request was a linearizable read.
     is_read: bool,
-    /// The node's last log index when a probe last found progress.
+    /// The node's last log index when a probe last found it healthy.
     last_index: Index,
-    /// The number of probes that have found progress since the last reply.
+    /// The number of probes since the last reply that found the node healthy: in no long sync, and with no backlog.
     progress_probes: u32,
     /// Whether part of a reply has arrived.
     is_receiving: bool,
@@ -108,7 +108,7 @@ impl<C> Link<C> {
     /// Records a probe of the connected node, and returns true if the node should have replied to the request by now.
     fn check_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
         // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
-        // that an earlier probe saw. Such a probe does not count as progress.
+        // that an earlier probe saw. Such a probe does not count.
         let is_syncing = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
         let has_backlog = status.leads() && status.applied < self.last_index;
         if !is_syncing && !has_backlog {
