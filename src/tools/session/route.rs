@@ -99,7 +99,7 @@ struct Link<C> {
     /// The node's last log index when a probe last found it healthy.
     last_index: Index,
     /// The number of probes since the last reply that found the node healthy: in no long sync, and with no backlog.
-    progress_probes: u32,
+    healthy_probes: u32,
     /// Whether part of a reply has arrived.
     is_receiving: bool,
 }
@@ -112,10 +112,10 @@ impl<C> Link<C> {
         let is_syncing = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
         let has_backlog = status.leads() && status.applied < self.last_index;
         if !is_syncing && !has_backlog {
-            (self.last_index, self.progress_probes) = (status.last.index, self.progress_probes + 1);
+            (self.last_index, self.healthy_probes) = (status.last.index, self.healthy_probes + 1);
         }
         let min_probes = if self.is_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
-        self.progress_probes >= min_probes.max(limit)
+        self.healthy_probes >= min_probes.max(limit)
     }
 }
 
@@ -182,7 +182,7 @@ impl<C> Route<C> {
             {
                 let (last_index, is_read, is_receiving) = (status.last.index, false, false);
                 self.link =
-                    Some(Link { connection, endpoint, last_index, status, is_read, progress_probes: 0, is_receiving });
+                    Some(Link { connection, endpoint, last_index, status, is_read, healthy_probes: 0, is_receiving });
                 self.quiet_since = now;
                 exchange.reconnected();
             } else if !self.retries && self.endpoints.is_search_exhausted(self.waited(now) >= self.timeout / 10) {
@@ -225,7 +225,7 @@ impl<C> Route<C> {
         // Unlike `disconnect`, keep the probe results: one of them may hold the connection to the next node.
         if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
             self.endpoints.all[link.endpoint].problem = Some(reason);
-            (self.quiet_since, self.peak_probes) = (now, self.peak_probes.max(link.progress_probes));
+            (self.quiet_since, self.peak_probes) = (now, self.peak_probes.max(link.healthy_probes));
         }
     }
 
@@ -273,7 +273,7 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn receiving(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
-            self.peak_probes = self.peak_probes.max(std::mem::take(&mut link.progress_probes));
+            self.peak_probes = self.peak_probes.max(std::mem::take(&mut link.healthy_probes));
             if std::mem::replace(&mut link.is_receiving, true) {
                 self.started_at += now.saturating_sub(self.quiet_since);
             }
