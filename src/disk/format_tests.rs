@@ -34,12 +34,12 @@ fn open_node(dir: &TempDir, node: u64) -> Opened {
     open(&dir.0, NodeId(node), 3).unwrap_or_else(|error| panic!("node {node}: {error}"))
 }
 
-/// Data directories written by the old release (Git commit 98df1f8), which uses format 1. The special cases are:
+/// Data directories written by the format 1 release (Git commit 98df1f8). The special cases are:
 ///
-/// - `tried`: already in format 2. Version 0.1.0 upgraded the files, and then refused to start.
+/// - `tried`: already in format 2. A format 2 release upgraded the files, and then refused to start.
 /// - `sealed`: the log was rotated, but no snapshot covers the end of `wal.1` yet.
-/// - `marked`: format 1 data beside a `format` file that says 2. Version 0.1.0 created the directory, and then the old
-///   release wrote to it.
+/// - `marked`: format 1 data beside a `format` file that says 2. A format 2 release created the directory, and then the
+///   format 1 release wrote to it.
 /// - `other-snapshots`: each node's snapshot ends at a different entry.
 const FIXTURES: [&str; 9] =
     ["plain", "snapshots", "lost-disk", "letters", "letters-snapshots", "tried", "sealed", "marked", "other-snapshots"];
@@ -99,7 +99,7 @@ fn rejected_old_directory_is_unchanged() {
         files[0].1[offset] ^= 1;
         assert_rejected_unchanged(&files, 1, "snapshot.4: invalid snapshot");
     }
-    // The snapshot is a valid one of format 1, but the header of the log file is corrupt.
+    // The format 1 snapshot is valid, but the header of the log file is corrupt.
     let mut files = old;
     files[1].1[3] ^= 1;
     assert_rejected_unchanged(&files, 1, "wal.4: line 1, byte 0: ");

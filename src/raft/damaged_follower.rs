@@ -8,7 +8,7 @@ use super::state::{Raft, State};
 use crate::types::{EntryId, NodeId};
 
 impl Raft {
-    /// Returns true if the leader should act on the follower's rejection of `prev`.
+    /// Returns true if the leader should act on a rejected AppendEntries, whose previous entry was `prev`.
     ///
     /// If the follower has already acknowledged `prev`, the rejection may be a delayed message from before that
     /// acknowledgement. To find out, the leader increments its *round*, a number that each AppendEntries carries and

@@ -9,8 +9,8 @@ use super::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
-    /// Restores the entry and checksum from the file `committed`. Call it before the first step. If the log lacks the
-    /// entry, the node waits to receive it again, and the first step prints an error. An entry before the end of the
+    /// Restores the entry and checksum from the file `committed`. Call it before the first `step`. If the log lacks the
+    /// entry, the node waits to receive it again, and that `step` reports an error. An entry before the end of the
     /// snapshot is ignored.
     pub fn restore_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.contains(last, checksum) {
@@ -35,7 +35,7 @@ impl Raft {
         self.log.range(applied + 1, last)
     }
 
-    /// Returns the reason to refuse local reads, if they could miss data that the cluster has.
+    /// Returns the reason to refuse local reads, if this node's copy of the data may be incomplete.
     pub(crate) fn local_read_error(&self) -> Option<String> {
         match &self.saved_commit {
             // The cluster believes that this node has lost its data directory (`trust.rs`).
@@ -54,9 +54,8 @@ impl Raft {
     pub(crate) fn commit_to_save(&self) -> Option<EntryId> {
         match self.saved_commit {
             SavedCommit::Missing(_) => None,
-            // The commit index is still at the base, but later entries may be committed too. If the base were saved,
-            // the node would take it for the last committed entry after a restart, and local reads would miss the later
-            // ones.
+            // The commit index is still at the base, but later entries may be committed too. Saving the base would make
+            // local reads miss those entries after a restart.
             SavedCommit::Unknown if self.commit_index() == self.log.base().index => None,
             SavedCommit::Unknown | SavedCommit::UpTo(_) => self.log.id(self.known_committed()),
         }

@@ -172,6 +172,7 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             ));
         }
     }
+    // `paint::unwanted` is true if the environment disables colours.
     let settings = validate(&RawValues(raw_values), paint::unwanted(environment), stop_with_stdin)?;
     Ok(Wanted::Run(Box::new(settings)))
 }

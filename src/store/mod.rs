@@ -105,11 +105,10 @@ impl Store {
         }
     }
 
-    /// Returns whether this store could be a later state of `earlier`, once `entries` are applied to `earlier`.
+    /// Applies `entries` to a copy of `earlier`, and returns true if `self` could be a later state of that copy.
     ///
-    /// The lab's log in `earlier` must be a prefix of the one in `self`. For each list in `earlier`, the last change in
-    /// `self` must be the same entry or a later one. The check therefore misses a diverged history that changed the
-    /// list later.
+    /// The lab's log in the copy must be a prefix of the one in `self`. For the other lists, only the ids of their last
+    /// changes are compared, so a later write to a list can hide a divergence.
     pub fn descends_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));

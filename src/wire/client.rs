@@ -4,7 +4,8 @@
 //! A node stores a list of strings under each key. `append` and `log` use one special list, the lab's log. A write may
 //! carry a *session* id and a sequence number, so that it is applied only once, even if the client retries it.
 //!
-//! Below, requests are on the left and responses on the right, and `·` separates alternatives.
+//! Below, requests are on the left and responses on the right. On both sides, `·` separates alternatives, and the words
+//! after "like" are a sample line.
 //!
 //! ```text
 //! append "x"                          ok 3@1 · redirect … · error … · unknown 3@1 …
@@ -197,8 +198,7 @@ pub enum ErrorCode {
     BadRequest,
     /// The node has reached its connection limit, and refuses this connection.
     TooManyConnections,
-    /// A peer's handshake (`hello`) has a different cluster size, or a `hello` or fault refers to a node that is not a
-    /// peer.
+    /// A peer's handshake (`hello`) has a different cluster size, or the line refers to a node that is not a peer.
     NotThisCluster,
     /// A `hello` came from a node whose data belongs to another cluster, or from a second process with the same node
     /// id.
@@ -325,8 +325,8 @@ impl Answer {
         Answer::Error { code, text: text.to_string() }
     }
 
-    /// Returns the error for a local read on a node whose copy may be incomplete. It uses the code `no-leader`, because
-    /// released clients retry on that code.
+    /// Returns the error for a local read on a node whose copy may be incomplete. It uses the code `no-leader`, so that
+    /// older clients retry too.
     pub(crate) fn not_ready(reason: &str) -> Answer {
         Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY_PREFIX}{reason}"))
     }
@@ -416,6 +416,7 @@ lines! { Answer:
     "help" Help {} = [];
 }
 
+/// An entry id. `read_real_id` rejects an index or term of 0.
 const ID: Form<EntryId> = Form { push: |id, out| id.push_field("", out), take: read_real_id };
 /// An entry id at the start of a line, without a leading space.
 const LEADING_ID: Form<EntryId> = Form { push: |id, out| push_id(out, *id), take: read_real_id };

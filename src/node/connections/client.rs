@@ -1,8 +1,8 @@
 //! Serves a client connection: forwards its requests to the raft loop and returns the replies in order.
 //!
 //! Write requests are pipelined. The raft loop sends their replies itself while this thread reads the next line, so the
-//! writes that arrive during one disk sync can share the next sync. Any other request first waits for the replies to
-//! earlier writes, because it may depend on them. This thread sends the reply to such a request.
+//! writes that arrive during one disk sync can share the next sync. Any other request may depend on earlier writes.
+//! This thread therefore waits for their replies, and then serves that request synchronously.
 //!
 //! A [`Reply`] consists of one or more protocol lines, each of which is an [`Answer`]. A *page* is a reply to a read,
 //! which can be large. A client needs a [`Permit`] for it, which limits the number of pages in memory.

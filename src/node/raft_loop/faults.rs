@@ -21,6 +21,7 @@ impl RaftLoop {
     pub(super) fn inject_fault(&mut self, fault: &Fault, reply_to: ReplyTo) -> Result<(), DiskError> {
         if let Some((code, reason)) = faults::rejection(&self.node, fault) {
             let text = format!("fault {fault} refused: {reason}");
+            // The text is also its own deduplication key.
             self.clients.report(&text, &text, &self.replica);
             self.clients.reply(reply_to, Answer::error(code, &reason));
             return Ok(());

@@ -22,6 +22,7 @@ enum Node {
     Down,
 }
 
+/// Returns the running node `node`, which reports `leader` as the leader of `term`.
 fn node(node: u64, leader: u64, term: Term) -> Node {
     let role = if node == leader { "leader" } else { "follower" };
     let line = format!(
@@ -43,7 +44,7 @@ fn slow(node: Node) -> Node {
 struct Client {
     /// Selects the node for the request, and decides when to resend.
     route: Route<String>,
-    /// The client's operation: a single request. The tests use `Question::page` for writes too.
+    /// The client's single request, which may be a read or a write.
     operation: Question,
     nodes: Vec<Node>,
     now: Duration,
