@@ -69,7 +69,7 @@ impl fmt::Display for RecordPosition {
     }
 }
 
-/// Identifies a prefix of the log, by its last entry and its checksum. The log itself may be longer.
+/// A prefix of the log, identified by its last entry and its checksum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogEnd {
     /// The last entry of the prefix.
@@ -96,8 +96,8 @@ pub struct Scanned {
     pub base: Option<LogEnd>,
     /// The combined size of the header and the opening batch in bytes; 0 for the first file.
     pub opening: usize,
-    /// Whether the file's base is missing from the snapshot and the earlier files. This happens if the node crashed
-    /// while installing the leader's snapshot. Such a file has nothing after its opening batch, and must be discarded.
+    /// Whether neither the snapshot nor the earlier files contain the base entry. This happens after a crash while
+    /// installing the leader's snapshot. The file then ends with its opening batch, and must be discarded.
     pub unfounded: bool,
 }
 
@@ -164,10 +164,10 @@ pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
     &bytes[..end]
 }
 
-/// Parses one log file in linear time, and applies its records to `prior_state`. `bytes` may be arbitrary data.
+/// Parses `bytes`, the contents of `wal.<file>`, in linear time. The bytes may be arbitrary data.
 ///
-/// `prior_state` is the state from the earlier files, and is empty if `snapshot` replaces them. `previous_base` is the
-/// base of the previous file.
+/// The records are applied to `prior_state`, the state from the earlier files. If `snapshot` replaces those files, that
+/// state is empty. `previous_base` is the base of the previous file.
 pub(super) fn scan_file(
     file: u64,
     bytes: &[u8],
@@ -413,12 +413,12 @@ fn split_number(text: &str, delimiter: char) -> Option<(u64, &str)> {
 
 /// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
 ///
-/// The record may start in the middle of a line, because a corrupt newline joins two lines. It must end at a newline,
-/// so that text inside a client's string is never mistaken for a record. From inside a string to the end of the line,
-/// the number of unescaped quotes is odd, while in a record it is even.
+/// The record may start in the middle of a line, because a corrupt newline joins two lines. It must end at a newline.
+/// This rules out a lookalike inside a client's string, which would include the string's closing quote and so have
+/// unbalanced quotes.
 ///
-/// The search takes linear time, because each candidate is parsed only to the end of its strings, and is checksummed
-/// only if the line ends there.
+/// The search takes linear time: the parser stops at the end of each candidate record, and the checksum is computed
+/// only if the line ends there too.
 fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosition)> {
     let mut start = 0;
     for segment in region.split_inclusive(|byte| *byte == b'\n') {

@@ -78,8 +78,8 @@ pub struct Wal {
     file_len: u64,
     /// The sealed files that no snapshot covers yet, as (file number, length in bytes).
     sealed: Vec<(u64, u64)>,
-    /// The total size of the sealed files found at startup, whose snapshot may have been interrupted by a crash. Reset
-    /// to 0 by the next rotation.
+    /// The total size of the sealed files found at startup. They still need a snapshot, so they count towards
+    /// [`Wal::grown_bytes`] until the next rotation.
     sealed_bytes_at_startup: u64,
     /// The current snapshot, which replaces the start of the log.
     snapshot: Option<Arc<SnapshotFile>>,
@@ -134,8 +134,8 @@ impl Wal {
         self.guarded(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
-    /// Saves the last committed entry for the next startup. This is an extension (`raft/saved_commit.rs`), and the
-    /// saved entry may lag behind: it is not synced, and errors are ignored.
+    /// Saves the last committed entry for the next startup (an addition to Raft, see `raft/saved_commit.rs`). The saved
+    /// entry may lag behind, because it is not synced and errors are ignored.
     pub fn save_commit(&mut self, end: LogEnd) {
         self.commit_file.write(end);
     }
@@ -314,8 +314,8 @@ impl Wal {
     }
 }
 
-/// Writes `bytes` at `offset`, retrying for up to `DISK_FULL_TIMEOUT` if the disk is full. A snapshot that does not fit
-/// fills the disk only briefly, until its file is removed.
+/// Writes `bytes` at `offset`. If the disk is full, retries for up to `DISK_FULL_TIMEOUT`, because the cause may be an
+/// oversized snapshot that is about to be deleted.
 pub(super) fn write_at(file: &mut (impl Write + Seek), offset: u64, bytes: &[u8]) -> io::Result<()> {
     let start = Instant::now();
     loop {

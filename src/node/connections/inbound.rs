@@ -43,8 +43,8 @@ impl ClientBudgets {
     }
 }
 
-/// A reusable channel for the replies to one connection's requests, of which one is in flight at a time. A new channel
-/// per request would reduce read throughput by a third.
+/// The channel for one connection's replies. A connection has at most one request in flight, so the channel can be
+/// reused. A new channel per request would reduce read throughput by a third.
 pub struct ReplyChannel {
     sender: Sender<Reply>,
     receiver: Receiver<Reply>,
@@ -69,8 +69,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Sends a request to the raft loop and waits for the reply. Requests for the node's status, its disk sync, its
-    /// faults or a new client session ID get a reply even while the loop is blocked in a slow disk sync.
+    /// Sends a request to the raft loop and waits for the reply. `Disk`, `Status`, `Session` and `Faults` requests get
+    /// a reply even while the loop is blocked in a slow disk sync.
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
             Request::Disk => {

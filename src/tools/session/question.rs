@@ -17,13 +17,13 @@ pub struct Question {
     items: Vec<Answer>,
 }
 
-/// A complete reply: its strings or keys in order, and its last line.
+/// A complete reply: its items (log strings, values or keys) in order, and its last line.
 pub struct Page {
     pub items: Vec<Answer>,
     pub end: Answer,
 }
 
-/// Returns the string or key in a line of a page, or `None` for any other line, such as the last.
+/// Returns the text of a page item, or `None` if `line` is not an item.
 pub fn string(line: &Answer) -> Option<&Arc<str>> {
     match line {
         Answer::Value(text) | Answer::Entry { text, .. } | Answer::Key { key: text, .. } => Some(text),

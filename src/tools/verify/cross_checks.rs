@@ -1,8 +1,8 @@
 //! Checks each node's claims about a peer against the peer's own log output. A claim is a line that says that the peer
 //! voted for the node (§5.2), or that the peer stored an entry (§5.3).
 //!
-//! The peer's output may have gaps. If it does not show a claimed vote, that is a violation only if the output is
-//! complete from the start of that term until a later term.
+//! The peer's output may have gaps. A missing vote is therefore a violation only if the peer has reached a later term,
+//! and none of its lines from the election's term are missing.
 //!
 //! A disk is a node's data directory, which has a random ID. A node logs its own disk ID in its START line, and a
 //! peer's disk ID in a PEER line when they connect.
@@ -23,7 +23,7 @@ pub enum DiskKey {
     Unnamed(u64),
 }
 
-/// A vote. A candidate's vote for itself also records that it was a candidate, and where its log ended.
+/// A vote. A candidate's own vote also serves as the record of its candidacy.
 #[derive(Debug)]
 struct Vote {
     candidate: NodeId,
@@ -84,7 +84,7 @@ pub struct CrossChecks {
     /// Keyed by the disk and the old term.
     term_changes: BTreeMap<(DiskKey, Term), TermChange>,
     vote_claims: Vec<Claim>,
-    /// The last entry that each term's leader counts as replicated on each peer and disk.
+    /// The last entry that a leader counts as replicated on a peer. Keyed by the leader's term, the peer and its disk.
     replica_claims: BTreeMap<(Term, NodeId, PeerDisk), (EntryId, Claim)>,
 }
 
@@ -149,7 +149,7 @@ impl CrossChecks {
         self.term_changes.insert((disk, term_change.line.term), term_change);
     }
 
-    /// Returns the term change in which `disk` left or skipped `term`.
+    /// Returns the change that took the node with `disk` past `term`, which it may have skipped.
     fn term_change(&self, disk: DiskKey, term: Term) -> Option<&TermChange> {
         let (_, term_change) = self.term_changes.range((disk, 0)..=(disk, term)).next_back()?;
         (term_change.new_term > term).then_some(term_change)

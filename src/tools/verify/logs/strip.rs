@@ -81,8 +81,8 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
     if let Some((start, mark)) = Mark::split(&text[offset..]) {
         return mark.is_start(start).then_some(offset);
     }
-    // Older releases wrote no marks, so this match could be a quotation inside another line. Treat it as one if the
-    // whole text is a valid line, or if a quote character directly precedes the match.
+    // Older releases wrote no marks, so the match could be text that another line quotes. Reject the match if the whole
+    // text is a valid line, or if a quote character directly precedes it.
     let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
     (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
 }
