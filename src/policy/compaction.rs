@@ -8,7 +8,7 @@ const LOG_TO_SNAPSHOT_RATIO: u64 = 2;
 /// the transfer.
 const TRANSFER_LIMIT_FACTOR: u64 = 4;
 
-/// Once the appended strings total this many bytes, a snapshot must be worth writing (see [`frees_enough`]).
+/// The total size of the appended strings at which [`frees_enough`] starts to skip snapshots.
 ///
 /// Strings are never deleted, so every snapshot contains all of them. If they are long, a snapshot is hardly smaller
 /// than the log that it replaces. At this size or above, a snapshot is therefore taken only if the files on disk are

@@ -68,8 +68,8 @@ struct Transfer {
 pub struct Progress {
     /// Figure 2's matchIndex: the last entry known to be on the follower's disk. Always less than `next_index`.
     pub match_index: Index,
-    /// The highest index that the follower has acknowledged. If the follower rejects that entry, `match_index` is reset
-    /// at once, but this index only when a second rejection confirms the loss (`damaged_follower.rs`).
+    /// The highest index that the follower has acknowledged. Unlike `match_index`, it survives one rejection of an
+    /// acknowledged entry. It is reset when a second rejection confirms the loss (`damaged_follower.rs`).
     pub acknowledged_index: Index,
     /// The leader's round when that acknowledgement arrived.
     pub acknowledged_round: u64,
@@ -186,7 +186,7 @@ impl Progress {
         }
     }
 
-    /// Returns the offset of the next snapshot chunk, if one is due. The last chunk is repeated until the follower has
+    /// Returns the offset of the next snapshot chunk, if one is due. The final chunk is resent until the follower has
     /// installed the snapshot, or asks for another offset.
     pub fn next_chunk(&mut self, meta: SnapshotMeta) -> Option<u64> {
         let Mode::Snapshot { in_flight } = &mut self.mode else { return None };
@@ -202,7 +202,7 @@ impl Progress {
     /// Records how many bytes of the snapshot the follower has stored. `last` and `crc` identify that snapshot. The
     /// next chunk is due only if the number has grown, so a duplicate reply does not duplicate chunks.
     ///
-    /// Returns true if the follower asks for offset 0 after the last chunk was sent. In that case either the snapshot
+    /// Returns true if the follower asks for offset 0 after the final chunk was sent. In that case either the snapshot
     /// is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
         let chunk_bytes = self.flow.chunk_bytes(window) as u64;

@@ -25,7 +25,7 @@ pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
     values[majority - 1]
 }
 
-/// The conditions that the algorithm checks.
+/// The conditions that the algorithm checks. [`TrustRules`] adds those for nodes whose disk was lost or replaced.
 pub trait Rules: TrustRules {
     // Terms (§5.1).
 
@@ -85,7 +85,7 @@ pub trait Rules: TrustRules {
     }
 
     /// Extension (`divergence.rs`): a follower also compares the contents of the logs, because Log Matching does not
-    /// hold after a restore from copies of different ages.
+    /// hold if the nodes were restored from backups taken at different times.
     fn compares_contents(&self) -> bool {
         true
     }

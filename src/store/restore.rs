@@ -44,7 +44,8 @@ impl Restore {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Adds the disk that `node` must use. `disk.since` is the entry that readmitted the node with this disk, or zero.
+    /// Registers the trusted disk of `node`. If it replaces a lost disk, `disk.since` is the entry that readmitted the
+    /// node. Otherwise `disk.since` is zero.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
             self.check_covered(disk.since)?;
@@ -96,6 +97,7 @@ impl Restore {
             return Err("a string before the first key".to_owned());
         };
         let list = Arc::make_mut(last.get_mut());
+        // `VALUE_BYTES` is the fixed overhead per string.
         self.store.memory_bytes += VALUE_BYTES + text.len();
         list.bytes += text.len();
         list.values.push(text);

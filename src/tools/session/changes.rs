@@ -5,9 +5,9 @@
 //! once, and answers a duplicate from its reply cache.
 //!
 //! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
-//! from a backup. Retrying cannot fix that. The client opens a new session only if none of its unanswered changes can
-//! have been applied, and the cluster still has its last committed change. Kafka's idempotent producer has the same two
-//! conditions (KIP-360).
+//! from a backup. Retrying cannot fix that. The client opens a new session only if it is certain that no unanswered
+//! change was applied, and the cluster still has the client's last committed change. Kafka's idempotent producer has
+//! the same two conditions (KIP-360).
 
 use std::collections::VecDeque;
 
@@ -44,7 +44,7 @@ pub struct Changes {
 
 struct Pending {
     change: Change,
-    /// How often the change was sent, minus the copies that a node has rejected. Any of the others may reach a log.
+    /// The number of copies of the request that may reach a log: those sent, minus those rejected.
     copies: u32,
 }
 
@@ -55,7 +55,7 @@ pub struct CommittedChange {
     pub change: Change,
 }
 
-/// The outcome of opening the session, or of its oldest pending change.
+/// The outcome of a request: either the session was opened, or the oldest pending change finished.
 pub enum Outcome {
     SessionOpened(ClientId),
     Committed(CommittedChange),
@@ -133,6 +133,7 @@ impl Changes {
 fn loss_check_for((id, change): &(EntryId, Change)) -> Question {
     Question::page(match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
+            // Read past the end of the list, because only the id of its last modification is needed.
             Request::Get { key: write.key.clone(), from: MAX_NUMBER, local: false }
         }
         _ => Request::Log { from: id.index, local: false },
@@ -214,7 +215,7 @@ impl Exchange for Changes {
                 self.last_committed = (!self.are_independent).then_some((id, change));
                 self.complete_first(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
             }
-            // The change was applied so long ago that the store no longer remembers the entry.
+            // The change was applied, but so long ago that its reply is no longer cached.
             Answer::Error { code: ErrorCode::SessionForgotten, .. } => {
                 self.complete_first(|change| Outcome::Committed(CommittedChange { id: None, change }))
             }

@@ -23,7 +23,7 @@ pub struct ProcessLine {
     /// The line's location in the input files.
     pub place: FilePlace,
     pub event: Event,
-    /// Whether the mark is valid.
+    /// Whether the line is verified, that is, has a valid mark.
     pub is_sure: bool,
     /// Whether lines are missing directly before this one.
     pub after_hole: bool,
