@@ -179,19 +179,19 @@ impl Store {
         }
         let key_count = self.lists.len();
         let old_list = self.lists.get_mut(&write.key);
-        let (old_values, old_bytes) = old_list.as_ref().map_or((0, 0), |list| (list.values.len(), list.bytes));
-        let old_size = if old_list.is_some() { memory_size(&write.key, old_values, old_bytes) } else { 0 };
-        let (mut values, mut bytes) = (write.values.len(), total_len(&write.values));
+        let (old_count, old_bytes) = old_list.as_ref().map_or((0, 0), |list| (list.values.len(), list.bytes));
+        let old_size = if old_list.is_some() { memory_size(&write.key, old_count, old_bytes) } else { 0 };
+        let (mut count, mut bytes) = (write.values.len(), total_len(&write.values));
         if write.kind == WriteKind::Append {
-            (values, bytes) = (values + old_values, bytes + old_bytes);
+            (count, bytes) = (count + old_count, bytes + old_bytes);
         }
-        let new_total = self.memory_bytes - old_size + memory_size(&write.key, values, bytes);
+        let new_total = self.memory_bytes - old_size + memory_size(&write.key, count, bytes);
         let grows = new_total > self.memory_bytes;
         let store_full = (grows && new_total > MAX_KEPT_BYTES) || (old_list.is_none() && key_count >= MAX_KEYS);
         // The store-wide limits apply only once the cluster id is set. Earlier entries come from releases that had no
         // such limits (data format 1), and must have the same result when they are replayed.
         let limits_apply = self.identity.cluster.is_some();
-        if values > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limits_apply && store_full) {
+        if count > MAX_LIST_VALUES || bytes > MAX_LIST_BYTES || (limits_apply && store_full) {
             return Applied::Full { id };
         }
         self.memory_bytes = new_total;

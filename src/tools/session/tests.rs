@@ -130,7 +130,7 @@ fn a_slow_or_frozen_leader_gets_the_request_once() {
 }
 
 #[test]
-fn the_leader_of_a_newer_term_gets_the_request_at_the_first_probe() {
+fn the_request_is_resent_as_soon_as_a_probe_finds_a_newer_leader() {
     let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
     client.nodes = vec![Node::Frozen, node(2, 2, 2), node(3, 2, 2)];
@@ -149,7 +149,7 @@ fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
 }
 
 #[test]
-fn a_request_that_is_slow_to_send_gets_twice_the_time_at_each_attempt() {
+fn the_resend_timeout_doubles_at_each_attempt() {
     let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
     assert_eq!(
@@ -159,7 +159,7 @@ fn a_request_that_is_slow_to_send_gets_twice_the_time_at_each_attempt() {
 }
 
 #[test]
-fn a_probe_gets_twice_the_time_of_the_last_one() {
+fn the_probe_timeout_is_twice_the_duration_of_the_previous_probe() {
     let mut client = Client::new("a:1", Whom::Leader, read(false), [Node::Frozen]);
     let mut limits = Vec::new();
     for seconds in [3, 6, 5, 0, 0] {
@@ -217,7 +217,7 @@ fn the_client_switches_from_a_slow_follower_to_another() {
 }
 
 #[test]
-fn a_follower_gets_the_request_only_if_the_list_may_lack_the_leader() {
+fn a_follower_gets_the_request_only_if_the_leader_address_may_be_unknown() {
     let mut client = Client::new("a:2", Whom::Leader, read(false), [node(1, 1, 1), node(2, 1, 1)]);
     assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
     assert_eq!(client.receive("redirect node_1 b:1"), Ok(()));
