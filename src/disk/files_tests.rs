@@ -23,6 +23,7 @@ use crate::types::{
 
 pub(super) fn put(index: u64, term: u64, key: &str, values: &[&str]) -> Record {
     let values = values.iter().map(|value| (*value).into()).collect();
+    // `plain: true` is only for entries in the first release's format.
     let write = KeyWrite { kind: WriteKind::Put, key: key.into(), values, plain: false };
     Record::Entry(Entry {
         id: EntryId::new(index, term),
@@ -163,7 +164,7 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<St
     chunks
 }
 
-/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file.
+/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file (`Stored`).
 pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> Stored {
     for chunk in chunks(meta, &text, 50) {
         match receiver.store(&chunk).unwrap() {
@@ -202,6 +203,7 @@ fn rotate_and_publish_snapshot() {
 
     let opened = dir.open().unwrap();
     history.assert_recovered(&opened, 5);
+    // `notes` lists the repairs made during recovery.
     assert_eq!((opened.notes.clone(), opened.new_disk, opened.wal.log_bytes()), (vec![], false, bytes));
     assert_eq!(opened.store.identity().disks.len(), 1);
 }

@@ -19,7 +19,7 @@ impl Raft {
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
         let last_new_index = request.last_index();
-        // Extension (`divergence.rs`): skips compacted entries, and refuses a log that conflicts with committed ones.
+        // Extension (`divergence.rs`): skips compacted entries, and refuses entries that conflict with committed ones.
         let Some(request) = self.check_for_divergence(leader, request) else { return };
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
@@ -89,6 +89,7 @@ impl Raft {
         }
         for entry in self.log.range(first, last) {
             let token = match &mut self.state {
+                // `weight` is the entry's size in bytes.
                 State::Leader(leader) => leader.take_pending_write(entry.id.index, entry.command.weight()),
                 _ => None,
             };
@@ -118,7 +119,7 @@ impl Raft {
     pub(super) fn propose(&mut self, token: Token, command: Command) {
         let id = EntryId::new(self.log.last().index + 1, self.current_term());
         let State::Leader(leader) = &mut self.state else { return self.redirect_to_leader(token) };
-        // Extension (`leader.rs`): the number of uncommitted entries and their size in bytes (`weight`) are limited.
+        // Extension (`leader.rs`): the number of uncommitted entries and their size in bytes are limited.
         if !leader.add_pending_write(id.index, token, command.weight()) {
             return self.ready.refusals.push((token, Refusal::Busy));
         }

@@ -23,6 +23,7 @@ impl Fixture {
     }
 
     fn set_cluster_id(&mut self) {
+        // A `Names` entry registers the cluster id and the nodes' disk ids.
         let names = Names { cluster: Some(ClusterId(1)), disks: BTreeMap::new() };
         assert_eq!(self.apply(Command::Names(names.into())), Applied::Noop);
     }
@@ -52,7 +53,7 @@ impl Fixture {
         let values = values.iter().map(|value| (*value).into()).collect();
         self.apply(Command::Write {
             session,
-            // `plain` would select the quoting of the first release.
+            // `plain: true` is only for entries in the first release's format.
             write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }),
         })
     }
@@ -71,7 +72,7 @@ impl Fixture {
         Some((page.values.iter().map(|value| value.to_string()).collect(), page.changed.index))
     }
 
-    /// Returns a session id as a node would issue it, with `born` set to the last applied index.
+    /// Returns a session id as a node would issue it. `born` is the last applied index at the time of issue.
     fn new_client(&self, nonce: u64) -> ClientId {
         ClientId { born: self.store.last_applied(), nonce }
     }
@@ -84,7 +85,6 @@ fn ok(index: Index) -> Applied {
 #[test]
 fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     let mut fixture = Fixture::default();
-    // `born` is the log index at which a session's id was issued.
     let clients: Vec<ClientId> = (0..MAX_SESSIONS as u64).map(|nonce| ClientId { born: 0, nonce }).collect();
     for client in &clients {
         fixture.append(*client, 1);
@@ -259,6 +259,7 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
         lists += 1;
     }
     let list_size = memory_size("list 100", MAX_VALUES, 0);
+    // `MAX_KEPT_BYTES` is the store's memory limit.
     assert!(lists.abs_diff(MAX_KEPT_BYTES / list_size) <= 1, "{lists} lists of empty strings, {list_size} bytes each");
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(is_full(fixture.write(WriteKind::Append, "list 1", &empty)));

@@ -138,8 +138,8 @@ impl Members {
 /// A parser for a *claim*: a `see` or `never` assertion about the nodes' output. raft-lab's nodes and students' nodes
 /// print different output, so each kind has its own claim type.
 pub trait ReadClaim: Sized {
-    /// Parses the text after `see`, or after `never` if that flag is set. `strings` lists the strings that the story
-    /// has used so far, or is `None` to allow any string.
+    /// Parses the text after the keyword: `never` if `is_never` is true, otherwise `see`. `strings` lists the strings
+    /// that the story has used so far, or is `None` to allow any string.
     fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 
@@ -149,7 +149,7 @@ pub fn error_text(error: TextError) -> String {
 
 /// Splits a line into words, keeping a trailing `:` or `,`. A quoted string is one word.
 pub fn words(line: &str) -> impl Iterator<Item = &str> + Clone {
-    // `step` returns whether the position after the character is inside a quoted string.
+    // `Strings` tracks quotation marks: `step` returns true while inside a quoted string.
     let mut strings = Strings::default();
     let is_separator = move |c: char| !strings.step(c) && c.is_whitespace();
     line.split(is_separator).filter(|word| !word.is_empty())

@@ -14,8 +14,9 @@ use crate::types::{DiskId, NodeId};
 pub struct Belongs {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The cluster under which the process is reported, normally `cluster` itself. The exception is a cluster whose
-    /// processes all have marks and never connected to a peer. It joins the previous run, or else the first one.
+    /// The run in which the process is reported. Normally each cluster is one run, and this equals `cluster`. A cluster
+    /// whose processes all have marks but never connected to a peer joins the previous run, or the first run if none
+    /// precedes it.
     pub run: usize,
 }
 
