@@ -10,7 +10,8 @@ use crate::types::{EntryId, NodeId, Term};
 /// its text. The texts never quote error messages of the operating system, which differ between machines.
 ///
 /// In the fields, `size` is the number of nodes in the cluster. A *disk* is a node's data directory. Its id is recorded
-/// in the replicated log, so that a loss of data is noticed.
+/// in the replicated log, so that a loss of data is noticed. A node with a new disk must be *readmitted* by a log
+/// entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// `no heartbeat for 7.411 s`. `quiet` is the time since the last contact with the leader.
@@ -46,7 +47,7 @@ pub enum Reason {
     /// `this node came back in t4 with a new disk, it votes in later terms only`. The node was readmitted in `term`,
     /// and has lost its record of the votes that it cast until then.
     CameBack { term: Term },
-    /// `leader node_1 has 5@3 there`
+    /// `leader node_1 has 5@3 there`. The leader's `entry` conflicts with this node's entry at that index.
     LeaderHas { leader: NodeId, entry: EntryId },
     /// `10.0.0.3:1234: connection refused`
     Refused { at: Address },

@@ -30,7 +30,7 @@ impl Raft {
             ));
         }
         match message.body {
-            // The peer refuses this node's data directory or log. This notice bypasses Raft's term check.
+            // The peer says this node has lost its data or has a conflicting log. This bypasses Raft's term check.
             Body::Refused { disk } => self.on_refused(from, disk),
             _ => self.on_message(from, message),
         }

@@ -21,8 +21,8 @@ pub struct LocalReads {
 }
 
 impl LocalReads {
-    /// Returns one page of the response to a local `log`, `get` or `keys`, as lines (`Answer`s). `since_contact` is the
-    /// time since the last contact with a leader or, on a leader, with a majority.
+    /// Returns one page of the response to a local `log`, `get` or `keys` request. `since_contact` is the time since
+    /// the last contact with a leader or, on a leader, with a majority.
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
         if let Some(reason) = raft.local_read_error() {
             return Box::new(iter::once(Answer::not_ready(&reason)));

@@ -7,7 +7,7 @@
 //! preceding request is missing and may still arrive. The store caches the last [`SESSION_ANSWERS`] results of each
 //! session, so a client may have that many requests in flight.
 //!
-//! A write that a size limit rejects also consumes its number: once the client has been told that nothing was written,
+//! A write rejected by a size limit still consumes its number: once the client has been told that nothing was written,
 //! a delayed duplicate must not succeed.
 //!
 //! # Implicit registration
@@ -34,7 +34,7 @@ pub struct SessionState {
     /// The cached results: for each recent request, the entry that handled it. Oldest first, and at most
     /// [`SESSION_ANSWERS`].
     pub answers: VecDeque<EntryId>,
-    /// The indexes of the entries in `answers` whose write exceeded a size limit of the key's value list or the store.
+    /// The indexes of the entries in `answers` that were rejected because the key's list or the store was full.
     pub full: BTreeSet<Index>,
     /// The index of the last entry that used the session.
     pub last_used: Index,

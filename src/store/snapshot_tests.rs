@@ -63,7 +63,7 @@ fn register_disk(disk: u64) -> Command {
 
 /// Returns the history behind the example in the module documentation.
 fn example() -> History {
-    // `born` is a log index before the session's first request.
+    // `born` is a log index that was committed before the session began.
     let client = ClientId { born: 1, nonce: 0x00c0_ffee_00c0_ffee };
     let session = |seq| Some(Session { client, seq });
     let dog = write_command(session(2), WriteKind::Append, "a", &["dog"]);
@@ -257,8 +257,8 @@ fn any_changed_byte_is_detected() {
     }
 }
 
-/// If an edited snapshot with a recomputed checksum is accepted, writing its store must reproduce the edited text. The
-/// test removes, duplicates and replaces each character.
+/// Removes, duplicates and replaces each character of a snapshot, and recomputes the checksum. Any result that is still
+/// valid must round-trip to the same text.
 #[test]
 fn encoding_is_canonical() {
     let (_, text) = example().snapshot();

@@ -1,7 +1,7 @@
 //! Help texts for the commands of a *story*, a script that drives a cluster step by step.
 //!
 //! A story can run against three kinds of nodes: simulated nodes in virtual time, real raft-lab processes, or the
-//! Python node that a student has written. `client/docs/play.md` has the same table, and a test compares the two.
+//! Python node that a student has written. A test compares [`COMMANDS`] with the table in `client/docs/play.md`.
 
 use Support::{Differs, Same, Unsupported};
 

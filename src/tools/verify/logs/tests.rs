@@ -132,8 +132,8 @@ fn malformed_input_does_not_panic() {
 }
 
 /// node_1 votes for node_2 in term 2, but node_2 is killed before logging its candidacy. node_2 then restarts with an
-/// empty disk and becomes a candidate in term 2 again. The vote must not be checked against that empty log, unless the
-/// disk ID is the one that node_1 was connected to.
+/// empty log and becomes a candidate in term 2 again. The vote is checked against that empty log only if node_2 still
+/// has the disk ID that node_1 saw.
 #[test]
 fn node_with_new_disk_is_a_different_candidate() {
     let voter = with_marks(&[
