@@ -20,14 +20,14 @@ struct History {
     entries: Vec<Entry>,
     results: Vec<Applied>,
     last: EntryId,
-    sum: u32,
+    checksum: u32,
 }
 
 impl History {
     fn add(&mut self, term: u64, command: Command) -> Applied {
         self.last = EntryId::new(self.last.index + 1, term);
         let entry = Entry { id: self.last, command };
-        self.sum = chain_entry(self.sum, &entry);
+        self.checksum = chain_entry(self.checksum, &entry);
         let result = self.store.apply(&entry);
         self.entries.push(entry);
         self.results.push(result);
@@ -35,13 +35,13 @@ impl History {
     }
 
     fn snapshot(&self) -> (SnapshotMeta, String) {
-        encode(&self.store, self.last, self.sum)
+        encode(&self.store, self.last, self.checksum)
     }
 }
 
-fn encode(store: &Store, last: EntryId, sum: u32) -> (SnapshotMeta, String) {
+fn encode(store: &Store, last: EntryId, checksum: u32) -> (SnapshotMeta, String) {
     let mut text = Vec::new();
-    let meta = write(store, last, sum, &mut text).expect("writing to a Vec cannot fail");
+    let meta = write(store, last, checksum, &mut text).expect("writing to a Vec cannot fail");
     (meta, String::from_utf8(text).expect("UTF-8"))
 }
 
@@ -141,13 +141,13 @@ fn with_valid_checksum(text: &str) -> String {
 
 #[test]
 fn module_doc_example_is_valid() {
-    let head = include_str!("snapshot.rs").split("```").nth(1).expect("an example");
-    let lines = head.lines().filter_map(|line| line.strip_prefix("//! ")).filter(|line| !["", "text"].contains(line));
+    let doc = include_str!("snapshot.rs").split("```").nth(1).expect("an example");
+    let lines = doc.lines().filter_map(|line| line.strip_prefix("//! ")).filter(|line| !["", "text"].contains(line));
     let documented: String = lines.map(|line| format!("{line}\n")).collect();
     let history = example();
     let (meta, text) = history.snapshot();
     assert_eq!(documented, text, "the module doc must show:\n{text}");
-    assert_eq!((meta.last, meta.sum), (EntryId::new(12, 4), history.sum));
+    assert_eq!((meta.last, meta.sum), (EntryId::new(12, 4), history.checksum));
     assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
     assert_eq!(read_all(text.as_bytes()), Ok((meta, history.store)));
 }
@@ -384,7 +384,7 @@ fn a_failed_write_is_an_error() {
     let history = example();
     let len = history.snapshot().1.len();
     for capacity in 0..=len {
-        let result = write(&history.store, history.last, history.sum, &mut &mut vec![0; capacity][..]);
+        let result = write(&history.store, history.last, history.checksum, &mut &mut vec![0; capacity][..]);
         assert_eq!(result.is_ok(), capacity == len, "{capacity} of {len} bytes");
     }
 }
