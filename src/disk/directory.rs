@@ -39,11 +39,11 @@ impl Files {
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();
             let Some(name) = name.to_str() else { continue };
-            let parse_number = |prefix: &str, min| number(name.strip_prefix(prefix)?).filter(|number| *number >= min);
-            if let Some(number) = parse_number("wal.", FIRST_FILE) {
-                files.wals.push(number);
-            } else if let Some(number) = parse_number("snapshot.", FIRST_FILE + 1) {
-                files.snapshots.push(number);
+            let parse_number = |prefix: &str, min| number(name.strip_prefix(prefix)?).filter(|n| *n >= min);
+            if let Some(file_number) = parse_number("wal.", FIRST_FILE) {
+                files.wals.push(file_number);
+            } else if let Some(file_number) = parse_number("snapshot.", FIRST_FILE + 1) {
+                files.snapshots.push(file_number);
             } else if name.ends_with(".tmp") && TEMP_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
                 files.temporary.push(dir.join(name));
             }

@@ -113,7 +113,7 @@ impl Published {
     pub(super) fn unwrap(self) -> Arc<SnapshotFile> {
         match self {
             Published::InPlace(file) => file,
-            Published::Outdated(made) => panic!("outdated: {made:?}"),
+            Published::Outdated(temp_file) => panic!("outdated: {temp_file:?}"),
         }
     }
 }

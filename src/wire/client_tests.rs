@@ -77,9 +77,9 @@ const ANSWERS: &[&str] = &[
 /// The other tests use only the examples above, so each kind of line needs one. `ROWS` lists the keywords of all kinds.
 #[test]
 fn every_kind_of_line_has_an_example() {
-    for (rows, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
-        for row in rows {
-            assert!(*row == "help" || examples.iter().any(|line| line.starts_with(row)), "{row}");
+    for (line_kinds, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
+        for kind in line_kinds {
+            assert!(*kind == "help" || examples.iter().any(|line| line.starts_with(kind)), "{kind}");
         }
     }
 }

@@ -140,7 +140,7 @@ impl Members {
 pub trait ReadClaim: Sized {
     /// Parses the text after the keyword: `never` if `is_never` is true, otherwise `see`. `strings` lists the strings
     /// that the story has used so far, or is `None` to allow any string.
-    fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
+    fn read(is_never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 
 pub fn error_text(error: TextError) -> String {
