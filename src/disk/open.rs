@@ -33,8 +33,8 @@ pub struct Opened {
     pub snapshot: Option<Arc<SnapshotFile>>,
     /// The id of this data directory.
     pub disk: DiskId,
-    /// The id of the last entry known to be committed before the restart, and the log's checksum up to it, if they were
-    /// saved. This need not be the last entry of the log.
+    /// The saved commit, if any: the id of the last entry known to be committed, and the log's checksum up to it. The
+    /// log may continue past this entry.
     pub committed: Option<LogEnd>,
     /// Whether the directory had no WAL with a complete header, so that a new disk id was generated.
     pub new_disk: bool,
@@ -59,8 +59,8 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     let upgrade = || format::upgrade(dir, &files, |owner| check_owner(dir, owner, node, size));
     let mut was_upgraded = !is_current_version && upgrade()?;
     let contents = Contents::read(dir, &files).or_else(|error| {
-        // Some files may have format 1 despite the version file, if an old release that ignores it has used the
-        // directory in the meantime. Try an upgrade, and read again if it converted anything.
+        // An old release ignores the version file, so it may have written files in format 1 since the last upgrade. Try
+        // another upgrade, and read again if anything was converted.
         was_upgraded = upgrade()?;
         if was_upgraded { Contents::read(dir, &files) } else { Err(error) }
     })?;
@@ -93,8 +93,8 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     notes.extend(remove_garbage(dir, &files, &state)?);
 
     lengths.retain(|(number, _)| *number < state.active);
-    // A file's header is its first batch. Every file after `wal.1` continues with an *opening batch*, which repeats the
-    // state that its snapshot does not cover. `log.opening` is the offset at which that batch ends.
+    // The first batch of a file is its header. In every file after `wal.1`, the second is the *opening batch*, which
+    // repeats the state that the snapshot does not cover.
     let (last_batch_number, opening_batch_end) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
     let active = ActiveFile { file, path, number: state.active, last_batch_number, len, opening_batch_end };
     let (commit_file, committed) = CommitFile::open(dir);

@@ -229,12 +229,12 @@ fn random_input_does_not_panic() {
     );
 }
 
-/// A service that echoes each request, and records it in the shared list. It rejects `/admit` before reading the body,
-/// and keeps `/stream` open until a client requests `/end`.
+/// A service that echoes each request, and records it in the shared list. Its `admit` method rejects the path `/admit`.
+/// The response to `/stream` stays open until a client requests `/end`.
 struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
-    /// This service reserves nothing for a request body, so it needs no guard.
+    /// The guard for the resources that `admit` reserves. This service reserves none.
     type Admitted = ();
 
     fn admit(&self, head: &Head) -> Result<(), Response> {
@@ -256,6 +256,7 @@ impl Service for Echo {
         }
     }
 
+    /// Builds the response to an invalid request. The extra header attempts a header injection.
     fn refuse(&self, error: &HttpError) -> Response {
         Response::new(error.status, error.why.clone()).with("X-Evil", "a\r\nb: c")
     }
@@ -375,7 +376,7 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     // A connection that has received a response holds a slot.
     idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0; 12]).unwrap());
     assert_eq!(server.slots.taken(), MAX_CONNECTIONS);
-    // A further connection evicts an idle one. On a busy machine, that need not be the first one that was served.
+    // A new connection evicts an idle one. On a busy machine, the evicted connection may not be the oldest.
     assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     let is_closed = |stream: &mut TcpStream| {
         stream.set_read_timeout(Some(Duration::from_millis(1))).unwrap();

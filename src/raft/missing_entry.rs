@@ -3,14 +3,12 @@
 //! Damage to the last write in a log file looks like an interrupted write, so the node removes that write at startup.
 //! If it contained a committed entry, the node could then help to elect a leader that lacks the entry.
 //!
-//! To prevent this, a node saves the id of its last committed entry in the file `committed`. It does so after the log
-//! is synced. The log can therefore lack that entry only after data loss, or in a backup taken from a running node.
+//! To prevent this, a node saves the id of its last committed entry in the file `committed`, after it has synced the
+//! log. If the log lacks that entry, then data was lost, or the files were copied while the node was running.
 //!
 //! A node whose log lacks the saved entry waits for it. It follows a leader as usual, but votes as if it still had the
 //! entry, and never becomes a candidate. The wait ends when the entry is recovered or definitely lost. See Alagappan et
 //! al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
-//!
-//! `report` prints a line, and a `Fact` is its content. `Fact::Disk` is a notice about the data directory.
 
 use std::collections::BTreeSet;
 
@@ -66,8 +64,8 @@ impl Raft {
         // log is no more up-to-date than this node's.
         //
         // The second test is needed if this node's log ends with entries that a later leader has overwritten. Such a
-        // log can look more up-to-date than the missing entry. The test is safe, because that leader committed the
-        // missing entry with one of its own term (§5.4.2), so a majority is more up-to-date than this node.
+        // log can look more up-to-date than the missing entry. The test is safe: to commit the missing entry, that
+        // leader had to replicate an entry from its own term (§5.4.2), so a majority is more up-to-date than this node.
         if last < missing.id || last <= self.log.last() {
             missing.peers_lacking_it.insert(from);
         } else {
@@ -100,7 +98,7 @@ impl Raft {
         }
     }
 
-    /// Ends the wait, records that the log is committed up to `committed`, and prints `text`.
+    /// Ends the wait, records that the log is committed up to `committed`, and prints `text` as a DISK line.
     fn stop_waiting(&mut self, committed: EntryId, text: String) {
         self.saved_commit = SavedCommit::UpTo(committed.index);
         self.report(Fact::Disk { text });
@@ -122,8 +120,8 @@ impl Raft {
         ));
     }
 
-    /// Advances to the term of the missing entry. An outdated log file also has an outdated term, and this node must
-    /// not acknowledge entries from an earlier leader.
+    /// Advances to the term of the missing entry, so that this node does not acknowledge entries from an earlier
+    /// leader. The term is stored in the log file, so it may have been lost along with the entry.
     fn restore_term(&mut self, id: EntryId) {
         let old_term = self.current_term();
         if old_term < id.term {

@@ -1,7 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
-//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. `report` prints a
-//! line, and a `Fact` is the content of that line.
+//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. A `Fact` is an
+//! event for the log output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -103,8 +103,8 @@ pub struct Config {
     pub heartbeat_interval: Duration,
     /// The settings, for the START line.
     pub settings: StartSettings,
-    /// The conditions of Figure 2. A real node uses the correct ones, [`Paper`](super::rules::Paper). The simulation
-    /// replaces one to inject a bug.
+    /// The conditions of Figure 2. A real node uses [`Paper`](super::rules::Paper). The simulation overrides one
+    /// condition to inject a bug.
     pub rules: &'static dyn Rules,
 }
 
@@ -171,7 +171,7 @@ pub struct IncomingSnapshot {
     pub pending_chunk_end: Option<u64>,
 }
 
-/// What this node knows from the file `committed`, in which it saves its last committed entry (`saved_commit.rs`).
+/// The state of the file `committed`, which stores the id of this node's last committed entry (`saved_commit.rs`).
 #[derive(Clone, Debug)]
 pub enum SavedCommit {
     /// There is no usable file, and the node has not caught up with a leader yet.
@@ -218,7 +218,7 @@ impl Raft {
     ) -> (Raft, Ready) {
         let base = persistent.base;
         assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
-        // Extension (`trust.rs`): this node's handshake line, before any readmission.
+        // Extension (`trust.rs`): build the handshake. `since` is zero until the node rejoins after losing its disk.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
         let mut raft = Raft {

@@ -166,6 +166,7 @@ impl<C> Requests<C> {
                 let text = format!("{reason}; the request was rejected, try again later");
                 (format!("refused: {reason}"), Answer::error(ErrorCode::Busy, &text))
             }
+            // A `readmit` request for a node that needs no readmission.
             Refusal::NotRefused { node } => {
                 let reason = format!(
                     "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \

@@ -1,5 +1,4 @@
-//! Builds the responses to queries from a node's own state: its status, a new client session, or a page of strings or
-//! keys.
+//! Answers queries using only this node's state: the status, a new session, or a page of strings or keys.
 //!
 //! An `Answer` is one line of a response.
 
@@ -91,6 +90,7 @@ pub fn session(applied: Index, nonce: u64) -> Answer {
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
     let seen = Seen { applied: store.last_applied(), heard: since_contact };
+    // Each `*_PAGE` constant is the maximum number of items in a page.
     match request {
         Request::Log { from, .. } => {
             let page = store.strings_from(*from, LOG_PAGE, PAGE_BYTES);

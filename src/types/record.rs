@@ -26,7 +26,7 @@ pub enum Record {
     Base { id: EntryId, sum: u32 },
 }
 
-/// The metadata of a snapshot. Snapshots with the same `last` have identical text on all nodes.
+/// The metadata of a snapshot. A snapshot is stored as text, which is identical on all nodes for a given `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// The last entry in the snapshot: `lastIncludedIndex` and `lastIncludedTerm` in Figure 13.

@@ -9,8 +9,8 @@ use crate::types::{LOG_KEY, NodeId};
 impl VirtualCluster {
     /// Executes one instruction.
     pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
-        // Charge the story's work budget. Each message in flight adds 1, because `MessageLog::record` scans all of them
-        // after each line.
+        // A story may do only a limited amount of work. Each message in flight counts, because `MessageLog::record`
+        // scans all of them after each instruction.
         self.charge_work(STEP_COST + self.in_flight.len())?;
         match instruction {
             // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
