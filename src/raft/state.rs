@@ -205,7 +205,7 @@ mod planted;
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/search/likeness.rs"]
-mod likeness;
+mod state_hash;
 
 impl Raft {
     /// Creates a follower (§5.2) from the state on disk. `snapshot` covers the log up to its base, and must already be
