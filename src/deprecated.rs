@@ -2,18 +2,18 @@
 
 use std::{io::Read, net::TcpStream, sync::Arc, time::Duration};
 
-use crate::disk::{DiskError, LogEnd, Sealed, SnapshotFile, Wal};
+use crate::disk::{DiskError, LogEnd, Made, Sealed, SnapshotFile, Wal};
 use crate::event::{StartSettings, mark::Life, mark::Mark, repeats::Complaints};
 use crate::http::{Head, HttpError};
 use crate::policy::{Flow, LogFiles, Window};
 use crate::raft::{Raft, log::Log, ready::Effect, ready::Ready, ready::Unsynced};
-use crate::requests::{Asked, Requests};
+use crate::requests::{Asked, Requests, Response};
 use crate::settings::{Settings, cluster::Cluster};
-use crate::store::Store;
+use crate::store::{LogStrings, Store};
 use crate::text::Tokens;
-use crate::trust::{DiskEntries, Standing, Trust};
+use crate::trust::{DiskEntries, Readmission, Standing, Trust};
 use crate::types::message::Message;
-use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Index, NodeId, Record, Term};
+use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Index, NodeId, Record, Term, Token};
 use crate::wire::{client::Request, lines::LineReader, slots::Slot, slots::Slots};
 
 /// `Type::old => new(receiver, parameters) -> Result;` defines the hidden, deprecated method `old`, which calls `new`.
@@ -45,12 +45,15 @@ renamed! {
     Hello::other_cluster => cluster_mismatch(&Self, local: &Hello) -> Option<String>;
     Identity::since => last_readmission(&Self, node: NodeId) -> EntryId;
     LineReader<R: Read>::begun => buffered(&Self) -> &[u8];
+    LineReader<R: Read>::trust => use_peer_limits(&mut Self);
     Log::about_disks => registrations(&Self) -> &DiskEntries;
     Log::is_vital_under_way => has_unsynced_metadata(&Self) -> bool;
     Log::persisted => mark_persisted(&mut Self, batch: u64);
     Log::sum => checksum(&Self, index: Index) -> u32;
     Log::writing => start_batch(&mut Self, records: &[Record]) -> u64;
     LogFiles::are_long => is_snapshot_due(&Self, bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool;
+    LogStrings::place_of => position_of(&Self, index: Index) -> usize;
+    LogStrings::since => iter_from(&Self, position: usize) -> impl Iterator<Item = &(EntryId, Arc<str>)>;
     Mark::life => run_id(Self, line: &str) -> Life;
     Message::shown_term => proven_log_term(&Self) -> Term;
     Raft::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
@@ -59,7 +62,11 @@ renamed! {
     Raft::remember_committed => restore_committed(&mut Self, last: EntryId, checksum: u32);
     Raft::seal_due => snapshot_due(&Self, files: &LogFiles) -> Option<Index>;
     Ready::begin => split_at_sync(Self) -> (Vec<(NodeId, Message)>, Unsynced);
+    Request::is_read => is_linearizable_read(&Self) -> bool;
+    Requests<C>::confirmed => take_confirmed_read(&mut Self, token: Token) -> Option<(Request, C)>;
     Requests<C>::take => submit(&mut Self, request: Request, client: C, now: Duration) -> Asked<C>;
+    Requests<C>::timed_out => pop_timed_out(&mut Self, now: Duration) -> Option<Response<C>>;
+    Sealed::make => write_temp_file(Self) -> Result<Made, DiskError>;
     Settings::shown => summary(&Self) -> StartSettings;
     Slot::busy => mark_busy(&Self) -> bool;
     Slot::idle => mark_idle(&Self);
@@ -70,13 +77,15 @@ renamed! {
     Tokens<'a>::about => set_context(&mut Self, name: &'a str);
     Tokens<'a>::fields_by_name => allow_any_field_order(&mut Self);
     Tokens<'a>::kind => take_kind(&mut Self) -> &'a str;
+    Tokens<'a>::named_fields => unordered_fields(&Self) -> Option<Tokens<'a>>;
     Trust::adopt => update_identity(&mut Self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>>;
     Trust::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::committed => identity_after_commit(&Self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity>;
-    Trust::forget => forget_distrust(&mut Self, peer: NodeId);
+    Trust::forget => clear_distrust(&mut Self, peer: NodeId);
     Trust::hear => check_sender(&mut Self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing;
     Trust::met => trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::names => disks_to_register(&Self, log: &DiskEntries) -> Option<Command>;
+    Trust::readmission => decide_readmission(&Self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission;
     Trust::refused => on_refusal(&mut Self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)>;
     Unsynced::synced => after_sync(Self) -> impl Iterator<Item = Effect>;
     Wal::note_committed => save_commit(&mut Self, end: LogEnd);
@@ -85,26 +94,39 @@ renamed! {
 
 #[cfg(feature = "client")]
 mod tools {
-    use std::sync::Arc;
+    use std::{sync::Arc, time::Duration};
 
     use crate::event::Event;
-    use crate::tools::play::{Direction, Entries, Line, Members, PlayedStory};
-    use crate::tools::session::{changes::Changes, endpoints::Endpoint, endpoints::Endpoints, no_answer::NoAnswer};
-    use crate::tools::verify::{audit::Audit, logs::LiveJudge, property::Property};
-    use crate::types::{Command, NodeId};
+    use crate::tools::play::{Claim, Direction, Entries, Finding, Line, Members, PlayedStory, Sought};
+    use crate::tools::session::endpoints::{Endpoint, Endpoints, Probe, Probed};
+    use crate::tools::session::{change::Change, changes::Changes, no_answer::NoAnswer, route::Route};
+    use crate::tools::verify::logs::{FilePlace, LiveJudge, LogReader, Logs};
+    use crate::tools::verify::{audit::Audit, property::Property};
+    use crate::types::{Command, EntryId, NodeId};
 
     renamed! {
-        Audit::judged => check_count(&Self, property: Property) -> u64;
+        Audit::judged => times_checked(&Self, property: Property) -> u64;
         Audit::missed => record_gap(&mut Self, node: NodeId);
+        Change::push => format_into(&Self, out: &mut String);
         Changes::taken => possibly_appended(&Self) -> usize;
-        Endpoints<C>::of => candidates_for(&Self, node: NodeId) -> Vec<&Endpoint<C>>;
+        Claim::after => offset_by(&Self, base: EntryId) -> Claim;
+        Claim::judge => check<'a>(&Self, run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
+            entries: &Entries) -> Finding;
+        Endpoints<C>::of => possible_endpoints(&Self, node: NodeId) -> Vec<&Endpoint<C>>;
         Entries::ask => record_write(&mut Self, node: NodeId, command: &Command, strings: Vec<Arc<str>>);
+        Entries::has => event_matches(&Self, event: &Event, query: &Sought) -> bool;
+        Entries::seek => query_for(&Self, string: &str) -> Sought<'_>;
         Line<C>::wrong => error_message(&Self, why: &str) -> String;
         LiveJudge::take => observe(&mut Self, text: &str, event: &Arc<Event>);
+        LogReader::event => add_event(&mut Self, text: &str, event: &Event);
+        Logs::place => format_place(&Self, place: FilePlace) -> String;
         Members::apart => partition_links(Self, text: &str) -> Result<Vec<Direction>, String>;
+        NoAnswer::at => prepend_address(Self, address: &str) -> NoAnswer;
         NoAnswer::then_at => append_address(Self, address: &str) -> NoAnswer;
         PlayedStory::broken => failed_claims(&Self) -> Vec<String>;
         Property::judged_by => count_unit(Self) -> &'static str;
         Property::short => short_name(Self) -> &'static str;
+        Route<C>::probed => on_probe_result(&mut Self, now: Duration, probe: &Probe,
+            result: Result<Probed<C>, NoAnswer>);
     }
 }

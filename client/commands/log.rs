@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_lab::session::log_reader::{LogReader, Read};
+use raft_lab::session::log_reader::{LogReader, ReadOutcome};
 use raft_lab::types::{EntryId, Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
@@ -114,9 +114,9 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
 /// The next page, or the last printed entry if the local copy ends before it.
 fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
     match pages.run(reader)? {
-        Read::Page(page) => Ok(Ok(pages.report_source(page))),
-        Read::Behind(id) => Ok(Err(id)),
-        Read::Replaced(id) => Err(Failure::Failed(format!(
+        ReadOutcome::Page(page) => Ok(Ok(pages.report_source(page))),
+        ReadOutcome::Behind(id) => Ok(Err(id)),
+        ReadOutcome::Replaced(id) => Err(Failure::Failed(format!(
             "this is a different log: entry {id}, the last one printed, is gone or has changed. The cluster's data was \
              restored from a backup, or replaced\nhelp: run the command again to read the new log"
         ))),

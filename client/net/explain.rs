@@ -143,9 +143,9 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
 
 /// Why the only node that may answer did not.
 fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
-    match route.endpoints().candidates_for(node).first() {
+    match route.endpoints().possible_endpoints(node).first() {
         Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => problem(route, endpoint).words,
-        Some(endpoint) => problem(route, endpoint).at(&endpoint.address).words,
+        Some(endpoint) => problem(route, endpoint).prepend_address(&endpoint.address).words,
         None => NOT_FOUND.to_string(),
     }
 }
@@ -157,7 +157,7 @@ fn endpoint_label(node: Option<NodeId>, address: &str) -> String {
 
 fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
     match route.whom {
-        Whom::One(node) | Whom::OneAsLeader(node) => route.endpoints().candidates_for(node),
+        Whom::One(node) | Whom::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
         Whom::Leader | Whom::Anybody => route.endpoints().all.iter().collect(),
     }
 }

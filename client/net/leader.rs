@@ -85,7 +85,7 @@ impl ClusterConnection {
 
     fn probed(&mut self, (probe, result): ProbeResult) {
         let now = self.now();
-        self.route.probed(now, &probe, result);
+        self.route.on_probe_result(now, &probe, result);
     }
 
     /// A new request begins. If the node has closed the connection since the last one, this drops it: after a request
@@ -154,7 +154,7 @@ impl ClusterConnection {
                 let outcome = self.route.received(now, answer, exchange);
                 return outcome.map_err(|why| Failure::Failed(explain::rejection_error(&self.route, &why)));
             }
-            Ok(None) if self.route.connection().is_some_and(Connection::partial_line_grew) => self.route.receiving(now),
+            Ok(None) if self.route.connection().is_some_and(Connection::partial_line_grew) => self.route.on_data(now),
             Ok(None) => {}
             Err(why) => self.disconnect(why),
         }

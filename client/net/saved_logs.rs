@@ -44,10 +44,10 @@ pub fn no_lines_error(logs: &Logs) -> String {
     let save = "docker compose logs --no-color > run.log";
     let problem = match (logs.run_on, logs.holes.first()) {
         (Some(place), _) => {
-            format!("{} has no newlines, and no marks that show where the lines end", logs.place(place))
+            format!("{} has no newlines, and no marks that show where the lines end", logs.format_place(place))
         }
         (None, Some(hole)) => {
-            format!("no line has the format of a log line; the first is at {}", logs.place(hole.place()))
+            format!("no line has the format of a log line; the first is at {}", logs.format_place(hole.place()))
         }
         (None, None) => {
             return format!(
@@ -69,6 +69,6 @@ pub fn describe_runs(logs: &Logs) -> Option<String> {
     }
     let mut places: Vec<_> = starts.into_values().collect();
     places.sort();
-    let second = logs.place(*places.get(1)?);
+    let second = logs.format_place(*places.get(1)?);
     Some(format!("{} runs, the second from {second}", places.len()))
 }

@@ -134,7 +134,7 @@ fn assign_node_ids(polled: &mut [PolledNode]) {
             Ok(status) => *node = status.node,
             Err(_) if in_order => {}
             Err(why) => {
-                *why = why.clone().at(address);
+                *why = why.clone().prepend_address(address);
                 *node = unused_ids.next().unwrap_or(*node);
             }
         }

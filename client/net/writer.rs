@@ -27,7 +27,7 @@ pub fn summary(committed: &[CommittedChange]) -> String {
     for CommittedChange { id, change } in committed {
         let id = id.map(|id| format!("{id} ")).unwrap_or_default();
         lines.push_str(&format!("ok {id}"));
-        change.push(&mut lines);
+        change.format_into(&mut lines);
         lines.push('\n');
     }
     lines
@@ -91,7 +91,7 @@ impl Writer {
         match self.leader.run(&mut question)?.end {
             Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => {
                 (self.changes, self.committed) =
-                    Changes::resume_before(Session { client: from.session, seq: expected });
+                    Changes::resume_with_replay(Session { client: from.session, seq: expected });
                 self.committed += from.earlier_changes;
                 Ok(self.committed)
             }
@@ -220,7 +220,7 @@ fn preview(change: &Change) -> String {
         Change::Append(text) => quote(&cut(text, PREVIEW_CHARS)),
         Change::Write(_) => {
             let mut text = String::new();
-            change.push(&mut text);
+            change.format_into(&mut text);
             cut(&text, PREVIEW_CHARS)
         }
     }

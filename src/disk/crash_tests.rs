@@ -94,7 +94,7 @@ fn assert_opens(files: &Files, history: &History, base: u64, crash_point: &str) 
     // Rotate, publish and reopen once more.
     let mut wal = reopened.wal;
     // `make` writes the snapshot to its temporary file.
-    let pending = history.rotate(&mut wal, next).unwrap().make().unwrap();
+    let pending = history.rotate(&mut wal, next).unwrap().write_temp_file().unwrap();
     wal.publish(pending).unwrap().unwrap();
     drop(wal);
     history.assert_recovered(&open(&dir.0, NODE, CLUSTER_SIZE).unwrap(), next);
@@ -127,7 +127,7 @@ fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &st
 /// last index of the published snapshot, or 0.
 fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
     let (mut wal, mut history) = sample_log(dir);
-    let pending = history.rotate(&mut wal, 3).unwrap().make().unwrap();
+    let pending = history.rotate(&mut wal, 3).unwrap().write_temp_file().unwrap();
     if published {
         wal.publish(pending).unwrap().unwrap();
         wait_for_files(&dir.0, &["snapshot.2", "wal.2"]);
@@ -144,7 +144,7 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
         let dir = TempDir::new();
         let (mut wal, history, base) = rotated_log(&dir, published);
         let before = files(&dir.0);
-        let pending = history.rotate(&mut wal, 8).unwrap().make().unwrap();
+        let pending = history.rotate(&mut wal, 8).unwrap().write_temp_file().unwrap();
         let after = files(&dir.0);
         let (new_wal, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
 
@@ -207,7 +207,7 @@ fn rotation_after_restart_may_use_an_earlier_base() {
         if corrupt_snapshot {
             fs::write(dir.0.join("snapshot.2"), "rotten").unwrap();
         }
-        let pending = history.rotate(&mut wal, base).unwrap().make().unwrap();
+        let pending = history.rotate(&mut wal, base).unwrap().write_temp_file().unwrap();
         assert_eq!(pending.meta(), history.snapshot(base).0);
 
         let after = files(&dir.0);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
 use super::{DiskError, Opened, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
-use crate::effort::{takes_linear_time, work_time};
+use crate::effort::{cpu_time, takes_linear_time};
 use crate::store::Store;
 use crate::store::snapshot;
 use crate::types::message::StoreChunk;
@@ -187,7 +187,7 @@ fn rotate_and_publish_snapshot() {
     assert_eq!(wal.log_bytes(), wal1_len + wal2_len, "no snapshot covers the first file yet");
     history.append(&mut wal, &[entry(8, 3, "eight")]);
 
-    let temp_file = job.make().unwrap();
+    let temp_file = job.write_temp_file().unwrap();
     let (meta, text) = history.snapshot(5);
     assert_eq!(temp_file.meta(), meta);
     assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2", "snapshot.2.tmp"]));
@@ -236,7 +236,7 @@ fn publish_returns_an_outdated_snapshot() {
     wal.install(&history.opening_records(8), stored).unwrap();
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
-    let temp_file = job.make().unwrap();
+    let temp_file = job.write_temp_file().unwrap();
     assert_eq!(temp_file.meta().last.index, 3);
     // The caller gets the outdated snapshot back, so that it can delete it on a background thread.
     let Published::Outdated(outdated) = wal.publish(temp_file).unwrap() else { panic!("expected Outdated") };
@@ -301,7 +301,7 @@ fn snapshot_is_read_in_chunks_of_any_size() {
     let (mut wal, mut history) = sample_log(&dir);
     history.append(&mut wal, &[entry(8, 3, "ü€🦀 and more of it")]);
     let job = history.rotate(&mut wal, 8).unwrap();
-    let file = wal.publish(job.make().unwrap()).unwrap().unwrap();
+    let file = wal.publish(job.write_temp_file().unwrap()).unwrap().unwrap();
     let (meta, text) = history.snapshot(8);
     wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
     fs::remove_file(dir.0.join("snapshot.2")).unwrap();
@@ -347,7 +347,7 @@ fn any_failure_closes_the_log_permanently() {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening_records(7), stored).unwrap_err()
         } else {
-            let temp_file = history.rotate(&mut wal, 5).unwrap().make().unwrap();
+            let temp_file = history.rotate(&mut wal, 5).unwrap().write_temp_file().unwrap();
             wal.publish(temp_file).unwrap_err()
         };
         assert!(error.to_string().contains(".tmp: cannot rename it to"), "{error}");
@@ -378,9 +378,9 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
             wal.rotate(&history.opening_records(last - 2), Store::new()).unwrap();
         }
         drop(wal);
-        let start = work_time();
+        let start = cpu_time();
         let opened = dir.open().unwrap();
-        let elapsed = work_time() - start;
+        let elapsed = cpu_time() - start;
         history.assert_recovered(&opened, 0);
         elapsed
     });

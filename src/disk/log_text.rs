@@ -34,7 +34,7 @@
 
 use std::fmt;
 
-use super::record::{Owner, WalLine, push_owner, push_record, read_line};
+use super::record::{Owner, WalLine, parse_line, push_owner, push_record};
 use crate::text::checksum::crc32;
 use crate::text::{find, hex, number, push_hex, push_number};
 use crate::types::sum::chain_entry;
@@ -229,7 +229,7 @@ impl Scanner<'_> {
         };
         let (position, text) = check_line(&rest[..length]).map_err(|reason| LineError::Damaged(reason.to_owned()))?;
         self.check_position(position)?;
-        let line = read_line(text)
+        let line = parse_line(text)
             .map_err(|reason| LineError::UnknownRecord(format!("unknown record with a valid checksum: {reason}")))?;
         let end = self.offset + length + 1;
         self.add_record(position, line, end)?;
@@ -372,7 +372,7 @@ pub(super) fn record_text(line: &[u8]) -> Result<&str, &'static str> {
 /// Returns the owner in the header of a log file, or `None` if the header is invalid.
 pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
     let line = &bytes[..find(bytes, b'\n')?];
-    match read_line(record_text(line).ok()?) {
+    match parse_line(record_text(line).ok()?) {
         Ok(WalLine::Owner(owner)) => Some(owner),
         _ => None,
     }
@@ -442,7 +442,7 @@ fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
         let Some(offset) = space.checked_sub(8) else { continue };
         let Some((checksum, payload)) = split_checksum(&text.as_bytes()[offset..]) else { continue };
         let Some((position, record)) = split_position(&text[space + 1..]) else { continue };
-        if position.batch >= min_batch && read_line(record).is_ok() && crc32(0, payload) == checksum {
+        if position.batch >= min_batch && parse_line(record).is_ok() && crc32(0, payload) == checksum {
             return Some((offset, position));
         }
     }

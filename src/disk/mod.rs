@@ -19,8 +19,8 @@
 //!
 //! 1. The Raft loop rotates the WAL ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
 //!    and the directory. The result is a snapshot job, a [`Sealed`].
-//! 2. Another thread runs the job ([`Sealed::make`]). It writes a copy of the state machine, as of the new base, to
-//!    `snapshot.N+1.tmp`. It then syncs the file and reads it back.
+//! 2. Another thread runs the job ([`Sealed::write_temp_file`]). It writes a copy of the state machine, as of the new
+//!    base, to `snapshot.N+1.tmp`. It then syncs the file and reads it back.
 //! 3. The loop renames the file to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).
 //! 4. A background thread deletes the files with lower numbers.
 //!

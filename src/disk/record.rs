@@ -7,7 +7,7 @@
 
 use std::fmt::{self, Write};
 
-use crate::text::{Field, TextError, Tokens, lines};
+use crate::text::{Field, TextError, Tokens, line_codec};
 use crate::types::{
     Command, Disk, DiskId, Entry, Identity, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_NUMBER, MAX_TEXT_BYTES, MAX_VALUES,
     NodeId, Record, Session,
@@ -41,9 +41,9 @@ pub(super) fn push_owner(out: &mut String, owner: &Owner) {
     _ = write!(out, "node {} of {} disk={}", owner.node.0, owner.size, owner.disk);
 }
 
-// Generates `first_words` (a record's keyword), `push_fields` (the encoder) and `take_fields` (the parser). Each row
+// Generates `keywords` (a record's keyword), `push_fields` (the encoder) and `take_fields` (the parser). Each row
 // has the keyword, the variant, and the fields with their prefixes.
-lines! { Record:
+line_codec! { Record:
     "entry" Entry(entry) = ["" entry];
     "vote" Vote { term, voted_for } = ["term=" term "for=" voted_for];
     "truncate" Truncate { from } = ["from=" from];
@@ -56,11 +56,11 @@ lines! { Record:
 /// `identity cluster=9f3a01c2d4e5f607 node_1 disk=9f3a01c2d4e5f607 since=0@0 node_3 disk=…`, `base 100@3 sum=1f3c09aa`
 pub(super) fn push_record(out: &mut String, record: &Record) {
     assert!(is_readable(record), "{record:?} could not be read back");
-    out.push_str(record.first_words());
+    out.push_str(record.keywords());
     record.push_fields(out);
 }
 
-/// Returns whether [`read_line`] will accept the encoded record. Writing any other record would leave the node unable
+/// Returns whether [`parse_line`] will accept the encoded record. Writing any other record would leave the node unable
 /// to restart. The wire codecs enforce the same limits, so external input always passes.
 fn is_readable(record: &Record) -> bool {
     let is_node = |node: &NodeId| (1..=MAX_CLUSTER_SIZE).contains(&node.0);
@@ -99,7 +99,7 @@ fn is_readable(record: &Record) -> bool {
 ///
 /// Never scans past the end of an entry, even if `text` continues. After a damaged line, `log_text.rs` tries this
 /// parser at many offsets, and would otherwise take quadratic time.
-pub(super) fn read_line(text: &str) -> Result<WalLine, TextError> {
+pub(super) fn parse_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;
     // Prefix error messages with the record's keyword.

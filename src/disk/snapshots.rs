@@ -194,7 +194,7 @@ impl Sealed {
     /// # Errors
     /// Fails if the file cannot be written, synced or verified. If the disk is full, the node can continue with a
     /// longer log. After any other error it must exit.
-    pub fn make(self) -> Result<Made, DiskError> {
+    pub fn write_temp_file(self) -> Result<Made, DiskError> {
         let Sealed { dir, number, base, store } = self;
         let path = dir.join(format!("{}.tmp", snapshot_name(number)));
         let mut file = SyncingWriter::create(&path)?;

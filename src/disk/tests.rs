@@ -15,7 +15,7 @@ use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_head
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
-use crate::effort::{takes_linear_time, work_time};
+use crate::effort::{cpu_time, takes_linear_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
 pub(super) const NODE: NodeId = NodeId(1);
@@ -460,9 +460,9 @@ fn a_long_log_loads_in_linear_time() {
         let records: Vec<Record> = (1..=entries).map(|i| entry(i as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
         let (log, _) = encode_log(&OWNER, &batches);
-        let start = work_time();
+        let start = cpu_time();
         assert_eq!(scan(&log).unwrap().persistent.entries.len(), entries);
-        work_time() - start
+        cpu_time() - start
     });
 }
 
@@ -481,9 +481,9 @@ fn search_after_an_invalid_record_takes_linear_time() {
                 // In the second run, join the whole batch into one line.
                 *byte = if joined && *byte == b'\n' { b'-' } else { *byte };
             }
-            let start = work_time();
+            let start = cpu_time();
             assert_eq!(scan(&log).unwrap().last_batch, 2);
-            work_time() - start
+            cpu_time() - start
         });
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::*;
-use crate::effort::cases;
+use crate::effort::case_count;
 use crate::event::Span;
 use crate::text::random::Random;
 use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
@@ -149,7 +149,7 @@ fn random_command(random: &mut Random) -> Command {
 fn events_with_random_strings_round_trip() {
     let event_with = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
     let mut random = Random::from_seed(21);
-    for _ in 0..cases(2_000) {
+    for _ in 0..case_count(2_000) {
         let error = event_with(Fact::Error { text: random_text(&mut random) });
         assert_eq!(error.to_string().parse(), Ok(error));
         let entry = |index| Entry { id: EntryId::new(index, 1), command: random_command(&mut random) };

@@ -309,7 +309,7 @@ pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::{takes_linear_time, work_time};
+    use crate::effort::{cpu_time, takes_linear_time};
 
     fn parse(lines: &str) -> Vec<Event> {
         lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|error| panic!("{error}"))).collect()
@@ -432,9 +432,9 @@ mod tests {
                 stream_of("node_1 t1  LEADER    APPEND    ", " from client"),
                 stream_of("node_1 t1  LEADER    COMMIT    ", ""),
             ];
-            let started = work_time();
+            let started = cpu_time();
             assert_eq!(merge(&streams).len() as u64, 4 * count);
-            work_time() - started
+            cpu_time() - started
         });
     }
 }

@@ -382,7 +382,7 @@ fn resolve_reference(name: &str) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::cases;
+    use crate::effort::case_count;
     use crate::text::random::Random;
 
     fn text(text: &str) -> Value {
@@ -557,7 +557,7 @@ mod tests {
             }
             let mut random = Random::from_seed(5);
             // `cases` multiplies the count by the environment variable CASES, if it is set.
-            for _ in 0..cases(1_000) {
+            for _ in 0..case_count(1_000) {
                 let mut bytes = message.to_vec();
                 for _ in 0..=random.below(3) {
                     let at = random.below(bytes.len() as u64) as usize;

@@ -26,12 +26,12 @@ pub enum Incoming {
     /// A peer's sender thread failed to read a chunk of this snapshot from the disk.
     SnapshotUnreadable(SnapshotMeta),
     /// The election timer thread woke up, so the raft loop must check whether the election timeout has expired.
-    ElectionAlarm,
+    ElectionTimerWakeup,
 }
 
 pub enum SnapshotResult {
     /// The outcome of writing a snapshot of the state machine. `Made` is the new file, which is not in use yet.
-    Made(Result<Made, DiskError>),
+    Written(Result<Made, DiskError>),
     /// The outcome of verifying the current snapshot file.
     Verified(Result<(), String>),
     /// The outcome of storing a chunk of a leader's snapshot. `Received` tells whether the snapshot is complete.

@@ -11,7 +11,7 @@ pub(crate) const BURST_APPENDS: u32 = 16;
 
 /// A burst detector. A burst is a run of more than `threshold` events that are less than `max_gap` apart.
 #[derive(Clone, Debug)]
-pub(crate) struct Burst {
+pub(crate) struct BurstDetector {
     threshold: u32,
     max_gap: Duration,
     /// The number of events in the current run.
@@ -19,9 +19,9 @@ pub(crate) struct Burst {
     last_event_at: Duration,
 }
 
-impl Burst {
-    pub(crate) fn new(threshold: u32, max_gap: Duration) -> Burst {
-        Burst { threshold, max_gap, count: 0, last_event_at: Duration::ZERO }
+impl BurstDetector {
+    pub(crate) fn new(threshold: u32, max_gap: Duration) -> BurstDetector {
+        BurstDetector { threshold, max_gap, count: 0, last_event_at: Duration::ZERO }
     }
 
     pub(crate) fn record(&mut self, now: Duration) {
@@ -30,7 +30,7 @@ impl Burst {
     }
 
     /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
-    pub(crate) fn ends_at(&self, now: Duration) -> Option<Duration> {
+    pub(crate) fn active_until(&self, now: Duration) -> Option<Duration> {
         Some(self.last_event_at + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
     }
 }
@@ -42,12 +42,12 @@ mod tests {
     #[test]
     fn burst_needs_enough_events_without_a_gap() {
         let millis = Duration::from_millis;
-        let mut burst = Burst::new(2, millis(5));
+        let mut burst = BurstDetector::new(2, millis(5));
         let ends = [100, 104, 108, 109, 114, 115, 116].map(|now| {
             burst.record(millis(now));
-            burst.ends_at(millis(now)).map(|end| end.as_millis())
+            burst.active_until(millis(now)).map(|end| end.as_millis())
         });
         assert_eq!(ends, [None, None, Some(113), Some(114), None, None, Some(121)]);
-        assert_eq!(burst.ends_at(millis(121)), None);
+        assert_eq!(burst.active_until(millis(121)), None);
     }
 }

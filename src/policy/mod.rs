@@ -6,6 +6,6 @@ mod burst;
 mod compaction;
 mod flow;
 
-pub(crate) use burst::{BURST_APPENDS, Burst, COMMIT_DELAY};
+pub(crate) use burst::{BURST_APPENDS, BurstDetector, COMMIT_DELAY};
 pub use compaction::{LogFiles, frees_enough};
 pub use flow::{Flow, Window};

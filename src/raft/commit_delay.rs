@@ -12,12 +12,12 @@ impl Raft {
     /// Counts a client's append, to detect a burst. If [`Raft::commit_delayed_until`] then returns a time, the caller
     /// must call `step` at that time, so that the commit index is sent.
     pub(crate) fn count_append(&mut self, now: Duration) {
-        self.append_rate.record(now);
+        self.append_burst.record(now);
     }
 
     /// Returns the time until which a new commit index is held back, or `None` if it is sent at once.
     pub(crate) fn commit_delayed_until(&self) -> Option<Duration> {
-        self.append_rate.ends_at(self.now)
+        self.append_burst.active_until(self.now)
     }
 }
 

@@ -24,7 +24,7 @@ impl Raft {
             progress.match_index = 0;
             progress.probe(prev.index.max(self.log.base().index) + 1);
             // Make this step start a new round.
-            leader.starts_round = true;
+            leader.round_due = true;
             return false;
         }
         progress.reset_match();

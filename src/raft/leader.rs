@@ -24,7 +24,7 @@ pub struct Leader {
     /// True if a heartbeat must be sent at the end of this step.
     pub heartbeat_due: bool,
     /// True if this step must increment `round`, and send an AppendEntries to every follower.
-    pub starts_round: bool,
+    pub round_due: bool,
     /// A counter that each AppendEntries carries, and that the reply echoes. A reply with a given round proves that the
     /// follower still accepted this leader after that round started (`reads.rs`).
     pub round: u64,
@@ -39,7 +39,7 @@ impl Leader {
             pending_writes: VecDeque::new(),
             pending_bytes: 0,
             heartbeat_due: false,
-            starts_round: false,
+            round_due: false,
             round: 0,
             pending_reads: VecDeque::new(),
         }
@@ -59,10 +59,10 @@ impl Leader {
         followers.filter(|(peer, _)| links.get(peer).is_none_or(|link| *link == PeerState::Connected))
     }
 
-    /// Increments `round` if `starts_round` is set, and clears that flag. Returns true if a new round has started.
+    /// Increments `round` if `round_due` is set, and clears that flag. Returns true if a new round has started.
     pub fn start_round_if_needed(&mut self) -> bool {
-        self.round += u64::from(self.starts_round);
-        std::mem::take(&mut self.starts_round)
+        self.round += u64::from(self.round_due);
+        std::mem::take(&mut self.round_due)
     }
 
     /// Returns the highest value that a majority has reached, including the leader.

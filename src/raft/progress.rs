@@ -36,7 +36,7 @@ use crate::types::{EntryId, Index, SnapshotMeta};
 pub struct SendOptions {
     pub heartbeat: bool,
     /// True if a new commit index is sent at once, instead of with the next entry.
-    pub sends_commit: bool,
+    pub send_commit_now: bool,
     /// True if `round` is new, so that every follower must be sent a request.
     pub starts_round: bool,
     pub round: u64,
@@ -255,7 +255,7 @@ impl Progress {
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
     /// window, for a new commit index, or because of `options`.
     pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Window) -> Option<Body> {
-        let SendOptions { heartbeat, sends_commit, starts_round, round } = options;
+        let SendOptions { heartbeat, send_commit_now: sends_commit, starts_round, round } = options;
         let must_send = heartbeat || starts_round;
         let message = |prev, commit, entries, checksum| Body::AppendEntries {
             prev,
@@ -319,7 +319,7 @@ mod tests {
         }
         let log = Log::recover(&mut persistent);
         let mut progress = Progress::new(1, Duration::ZERO);
-        let options = SendOptions { heartbeat: true, sends_commit: true, starts_round: false, round: 0 };
+        let options = SendOptions { heartbeat: true, send_commit_now: true, starts_round: false, round: 0 };
         for _ in 0..40 {
             progress.on_heartbeat();
             let Some(Body::AppendEntries { prev, entries, .. }) =

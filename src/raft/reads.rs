@@ -25,7 +25,7 @@ impl Raft {
             return self.ready.refusals.push((token, Refusal::Busy));
         }
         let round = self.config.rules.read_round(leader.round);
-        leader.starts_round |= round > leader.round;
+        leader.round_due |= round > leader.round;
         leader.pending_reads.push_back((round, token));
     }
 

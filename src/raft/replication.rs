@@ -147,12 +147,12 @@ impl Raft {
     pub(super) fn replicate(&mut self) {
         let (term, leader_commit) = (self.current_term(), self.commit_index());
         // Extension (`commit_delay.rs`): under load, a new commit index is sent with the next entry.
-        let sends_commit = self.commit_delayed_until().is_none();
+        let send_commit_now = self.commit_delayed_until().is_none();
         let State::Leader(leader) = &mut self.state else { return };
         let heartbeat = std::mem::take(&mut leader.heartbeat_due);
         // Extension (`reads.rs`): a read needs a new round of requests.
         let starts_round = leader.start_round_if_needed();
-        let options = SendOptions { heartbeat, sends_commit, starts_round, round: leader.round };
+        let options = SendOptions { heartbeat, send_commit_now, starts_round, round: leader.round };
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {

@@ -29,7 +29,7 @@ impl Raft {
 
     /// Reports an error the first time, and then at growing intervals with a count.
     pub(super) fn report_repeated_error(&mut self, text: &str) {
-        if let Some(text) = self.output.repeated_errors.report(self.now, text, text) {
+        if let Some(text) = self.reporting.repeated_errors.report(self.now, text, text) {
             self.report_error(text);
         }
     }
@@ -48,7 +48,7 @@ impl Raft {
     /// includes the time left on its own election timer, unless this step has reset that timer.
     pub(super) fn newer_term_reason(&self, from: NodeId, message: &Message) -> Reason {
         let is_voter = matches!((&self.state, &message.body), (State::Follower { .. }, Body::RequestVote { .. }));
-        let deadline = self.output.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none());
+        let deadline = self.reporting.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none());
         let timer_left = deadline.map(|deadline| deadline.saturating_sub(self.now));
         Reason::IsAt { node: from, term: message.term, timer_left }
     }
@@ -89,12 +89,12 @@ impl Raft {
 
     /// Defers the APPEND line of a client's entry until `report_appended`.
     pub(super) fn defer_append_report(&mut self, index: Index) {
-        self.output.first_unlogged_append.get_or_insert(index);
+        self.reporting.first_unreported_append.get_or_insert(index);
     }
 
     /// Reports the deferred APPEND lines. Call it before reporting anything that depends on those entries.
     pub(super) fn report_appended(&mut self) {
-        if let Some(first) = self.output.first_unlogged_append.take() {
+        if let Some(first) = self.reporting.first_unreported_append.take() {
             self.report_entries(first, self.log.last().index, |span| Fact::Append { span, source: Source::Client });
         }
     }
@@ -102,14 +102,14 @@ impl Raft {
     /// Reports the committed entries up to `last` that have no COMMIT line yet. Entries that were loaded at startup
     /// share one line, because an earlier run has already printed them one by one.
     pub(super) fn report_committed(&mut self, last: Index) {
-        let first = self.output.logged_commit + 1;
+        let first = self.reporting.reported_commit + 1;
         let last_recovered = self.log.recovered().min(self.commit_index());
         if first <= last_recovered {
             let span = self.span(first, last_recovered);
             self.report(Fact::Commit { span });
         }
         self.report_entries(first.max(last_recovered + 1), last, |span| Fact::Commit { span });
-        self.output.logged_commit = self.output.logged_commit.max(last_recovered).max(last);
+        self.reporting.reported_commit = self.reporting.reported_commit.max(last_recovered).max(last);
     }
 
     /// Reports one line for each entry from `first` to `last`.

@@ -160,7 +160,7 @@ impl Raft {
         self.ready.compacted = self.log.install(last, checksum, keeps_tail);
         self.set_commit_index(last.index);
         self.leader_commit = self.leader_commit.max(last.index);
-        (self.last_applied, self.output.logged_commit) = (last.index, last.index);
+        (self.last_applied, self.reporting.reported_commit) = (last.index, last.index);
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
         self.report(Fact::Installed { last, sum: checksum, bytes, from });

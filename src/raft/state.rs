@@ -13,7 +13,7 @@ use super::ready::{ElectionTimer, HeartbeatTimer, Ready, Refusal, StepOutput};
 use super::rules::Rules;
 use crate::event::repeats::Complaints;
 use crate::event::{Fact, PeerState, Reason, StartSettings};
-use crate::policy::{BURST_APPENDS, Burst, COMMIT_DELAY, Window};
+use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Window};
 use crate::trust::Trust;
 use crate::types::message::{Body, Message};
 use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term};
@@ -54,7 +54,7 @@ pub struct Raft {
     pub(super) last_contact: Duration,
     /// The highest commit index received from a leader.
     pub(super) leader_commit: Index,
-    pub(super) output: ReportState,
+    pub(super) reporting: ReportState,
 
     // Snapshots (§7).
     /// The snapshot that replaces the log up to its base.
@@ -70,16 +70,16 @@ pub struct Raft {
     /// Set if a leader's log has diverged from this node's log, at or before this index (`divergence.rs`).
     pub(super) diverged_at: Option<Index>,
     /// Detects a high rate of client appends (`commit_delay.rs`).
-    pub(super) append_rate: Burst,
+    pub(super) append_burst: BurstDetector,
 }
 
 /// State that only the printed lines need (`report.rs`). No decision depends on it.
 #[derive(Clone, Debug, Default)]
 pub struct ReportState {
     /// The first client entry of this step that has no APPEND line yet.
-    pub first_unlogged_append: Option<Index>,
+    pub first_unreported_append: Option<Index>,
     /// The last entry that has a COMMIT line.
-    pub logged_commit: Index,
+    pub reported_commit: Index,
     /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
     pub election_deadline: Option<Duration>,
     /// The rate limiter for errors that repeat.
@@ -229,7 +229,7 @@ impl Raft {
             commit_index: base.index,
             leader_commit: base.index,
             last_applied: base.index,
-            output: ReportState { logged_commit: base.index, ..ReportState::default() },
+            reporting: ReportState { reported_commit: base.index, ..ReportState::default() },
             snapshot,
             incoming_snapshot: None,
             discarded_snapshot: None,
@@ -239,7 +239,7 @@ impl Raft {
             last_contact: now,
             trust: Trust::new(hello, persistent.identity, config.rules),
             links: BTreeMap::new(),
-            append_rate: Burst::new(BURST_APPENDS, COMMIT_DELAY),
+            append_burst: BurstDetector::new(BURST_APPENDS, COMMIT_DELAY),
             window: Window::default(),
             ready: StepOutput::default(),
             config,
@@ -290,7 +290,7 @@ impl Raft {
 
     /// Sets the time at which the election timer will fire, or `None` if it is stopped. It is used only for printing.
     pub fn set_election_deadline(&mut self, deadline: Option<Duration>) {
-        self.output.election_deadline = deadline;
+        self.reporting.election_deadline = deadline;
     }
 
     /// Figure 2: the commit index "increases monotonically".

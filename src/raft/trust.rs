@@ -56,7 +56,7 @@ impl Raft {
     /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
     pub(super) fn on_hello(&mut self, hello: &Hello) {
         // Forget any earlier distrust between the two nodes, and decide again from the new hello.
-        self.trust.forget_distrust(hello.node);
+        self.trust.clear_distrust(hello.node);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
@@ -142,7 +142,7 @@ impl Raft {
     /// Handles a client's request to trust `node` again, with its current disk. `token` identifies the request.
     pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
-        let refusal = match self.trust.readmission(node, is_leader, self.log.registrations()) {
+        let refusal = match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
             Readmission::AskLeader => return self.redirect_to_leader(token),
             Readmission::NotRefused => Refusal::NotRefused { node },
             Readmission::Cannot(reason) => Refusal::CannotReadmit { why: reason },

@@ -102,7 +102,7 @@ impl<C> Requests<C> {
                 Input::Propose { token, command: Command::Write { session: *session, write: write.clone() } }
             }
             Request::Readmit { node } => Input::Readmit { token, node: *node },
-            request if request.is_read() => Input::Read { token },
+            request if request.is_linearizable_read() => Input::Read { token },
             _ => return Asked::Node(request, client),
         };
         self.last_token = token;
@@ -111,10 +111,10 @@ impl<C> Requests<C> {
     }
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
-    pub fn timed_out(&mut self, now: Duration) -> Option<Response<C>> {
+    pub fn pop_timed_out(&mut self, now: Duration) -> Option<Response<C>> {
         let pending =
             self.pending.first_entry().filter(|first| first.get().submitted_at + ANSWER_TIMEOUT <= now)?.remove();
-        let text = match pending.request.is_read() {
+        let text = match pending.request.is_linearizable_read() {
             true => "no majority confirmed that this node is still the leader; the read failed",
             false => "not yet replicated to a majority; the write may still be committed",
         };
@@ -143,7 +143,7 @@ impl<C> Requests<C> {
     /// Removes and returns a pending read, once a majority has confirmed this node's leadership. The caller then
     /// answers it with [`questions::page`]. All entries that were committed before the read arrived must already be
     /// applied.
-    pub fn confirmed(&mut self, token: Token) -> Option<(Request, C)> {
+    pub fn take_confirmed_read(&mut self, token: Token) -> Option<(Request, C)> {
         self.pending.remove(&token).map(|pending| (pending.request, pending.client))
     }
 
@@ -161,8 +161,11 @@ impl<C> Requests<C> {
                 ("refused: no leader is known".to_string(), Answer::error(ErrorCode::NoLeader, text))
             }
             Refusal::Busy => {
-                let reason =
-                    if pending.request.is_read() { "too many pending reads" } else { "too many uncommitted entries" };
+                let reason = if pending.request.is_linearizable_read() {
+                    "too many pending reads"
+                } else {
+                    "too many uncommitted entries"
+                };
                 let text = format!("{reason}; the request was rejected, try again later");
                 (format!("refused: {reason}"), Answer::error(ErrorCode::Busy, &text))
             }

@@ -47,23 +47,23 @@ impl Store {
     /// The strings of one entry are never split across pages, because pages are requested by index. The first entry is
     /// included even if it exceeds the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
-        // `place_of` maps a log index to a position in the list, and `since` iterates from a position.
-        let start = self.strings.place_of(from);
-        let texts = self.strings.since(start).map(|(_, text)| text);
+        // `position_of` maps a log index to a position in the list, and `since` iterates from a position.
+        let start = self.strings.position_of(from);
+        let texts = self.strings.iter_from(start).map(|(_, text)| text);
         let mut end = start + count_fitting(texts, max_count, max_bytes);
         // Move `end` back to the start of its entry. If the page is then empty, include that whole entry instead.
-        if let Some((next, _)) = self.strings.since(end).next() {
-            end = self.strings.place_of(next.index);
+        if let Some((next, _)) = self.strings.iter_from(end).next() {
+            end = self.strings.position_of(next.index);
             if end == start {
-                end = self.strings.place_of(next.index + 1);
+                end = self.strings.position_of(next.index + 1);
             }
         }
-        let next = match self.strings.since(end).next() {
+        let next = match self.strings.iter_from(end).next() {
             Some((id, _)) => id.index,
             // If `from` is past the end, do not send the client back to an earlier index.
             None => from.max(self.last_applied + 1),
         };
-        LogPage { strings: self.strings.since(start).take(end - start).cloned().collect(), next }
+        LogPage { strings: self.strings.iter_from(start).take(end - start).cloned().collect(), next }
     }
 
     /// Returns a page of the list of `key`, starting at the one-based position `from`, or `None` if the key does not
@@ -73,7 +73,7 @@ impl Store {
         let skip = usize::try_from(from.saturating_sub(1)).unwrap_or(usize::MAX);
         let (values, total, changed): (Vec<Arc<str>>, _, _) = if key == LOG_KEY {
             let (changed, _) = self.strings.last()?;
-            let texts = || self.strings.since(skip).map(|(_, text)| text);
+            let texts = || self.strings.iter_from(skip).map(|(_, text)| text);
             let count = count_fitting(texts(), max_count, max_bytes);
             (texts().take(count).cloned().collect(), self.strings.len(), *changed)
         } else {

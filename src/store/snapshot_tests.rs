@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::BufReader;
 
 use super::*;
-use crate::effort::cases;
+use crate::effort::case_count;
 use crate::store::Applied;
 use crate::store::limits::MAX_SESSIONS;
 use crate::text::random::Random;
@@ -155,7 +155,7 @@ fn module_doc_example_is_valid() {
 #[test]
 fn random_stores_round_trip() {
     let mut random = Random::from_seed(11);
-    for round in 0..cases(8) {
+    for round in 0..case_count(8) {
         // The first store is empty.
         let entries = random.below(600 * round.min(1));
         let history = random_history(&mut random, entries);
@@ -175,7 +175,7 @@ fn random_stores_round_trip() {
 fn restored_store_behaves_like_the_original() {
     let mut random = Random::from_seed(12);
     let mut counts = [0; 6];
-    for _ in 0..cases(8) {
+    for _ in 0..case_count(8) {
         let entries = 1 + random.below(800);
         let history = random_history(&mut random, entries);
         let prefix_len = random.below(entries + 1) as usize;
@@ -201,7 +201,7 @@ fn restored_store_behaves_like_the_original() {
         assert!(store == history.store);
         assert_eq!(store.identity(), history.store.identity());
     }
-    assert!(counts.iter().all(|count| *count > cases(1)), "some kinds of result are too rare: {counts:?}");
+    assert!(counts.iter().all(|count| *count > case_count(1)), "some kinds of result are too rare: {counts:?}");
 }
 
 /// Exceeds the limits on sessions (`MAX_SESSIONS`) and on cached results per session (`SESSION_ANSWERS`).
@@ -237,7 +237,7 @@ fn any_changed_byte_is_detected() {
     for i in 0..bytes.len() {
         let original = bytes[i];
         // With `CASES=20` the test tries all 255 other values of the byte.
-        for mask in 1..=cases(13).min(255) {
+        for mask in 1..=case_count(13).min(255) {
             bytes[i] = original ^ (mask as u8).reverse_bits();
             assert!(read_all(&bytes).is_err(), "byte {i} is {} instead of {original}", bytes[i]);
         }

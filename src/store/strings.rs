@@ -48,24 +48,24 @@ impl LogStrings {
     }
 
     /// Iterates over the strings, starting at the zero-based `position`.
-    pub fn since(&self, position: usize) -> impl Iterator<Item = &Item> {
+    pub fn iter_from(&self, position: usize) -> impl Iterator<Item = &Item> {
         let chunks = self.chunks.get(position / CHUNK_LEN..).unwrap_or_default();
         chunks.iter().flat_map(|chunk| chunk.iter()).skip(position % CHUNK_LEN)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Item> {
-        self.since(0)
+        self.iter_from(0)
     }
 
     /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`.
     /// That is enough, because each string carries its entry id, and Raft logs that have diverged never match again.
     pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
         let start = earlier.len().saturating_sub(CHUNK_LEN);
-        self.since(start).take(earlier.len() - start).eq(earlier.since(start))
+        self.iter_from(start).take(earlier.len() - start).eq(earlier.iter_from(start))
     }
 
     /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
-    pub fn place_of(&self, index: Index) -> usize {
+    pub fn position_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
         let i = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
         let position = self.chunks.get(i).map(|chunk| i * CHUNK_LEN + chunk.partition_point(is_before));
@@ -97,9 +97,13 @@ mod tests {
                 (expected.len(), expected.is_empty(), expected.last())
             );
             for position in [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 2 * CHUNK_LEN, 9 * CHUNK_LEN] {
-                assert!(strings.since(position).eq(expected.iter().skip(position)), "{position} of {}", expected.len());
+                assert!(
+                    strings.iter_from(position).eq(expected.iter().skip(position)),
+                    "{position} of {}",
+                    expected.len()
+                );
                 let index = position as Index;
-                assert_eq!(strings.place_of(index), expected.partition_point(|(id, _)| id.index < index));
+                assert_eq!(strings.position_of(index), expected.partition_point(|(id, _)| id.index < index));
             }
         }
     }

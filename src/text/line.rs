@@ -1,5 +1,5 @@
-//! The `lines!` macro, which generates an enum's encoder and parser from a table. The table has one row per kind of
-//! line. These two rows describe the lines `truncate from=5` and `ok watching node_1 past=5`:
+//! The `line_codec!` macro, which generates an enum's encoder and parser from a table. The table has one row per kind
+//! of line. These two rows describe the lines `truncate from=5` and `ok watching node_1 past=5`:
 //!
 //! ```text
 //! "truncate" Truncate { from } = ["from=" from];
@@ -31,7 +31,7 @@ impl<T: Word> Field for T {
     }
 
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<T, TextError> {
-        match tokens.named_fields() {
+        match tokens.unordered_fields() {
             Some(fields) if !name.is_empty() => Fields::new(&fields).read(name),
             _ => tokens.field(name),
         }
@@ -48,7 +48,7 @@ pub struct Form<T> {
 
 /// Generates the encoder and the parser of an enum from a table. If two rows start with the same word, the one with
 /// more keywords must come first. A variant may have several rows, distinguished by field patterns or an `if` guard.
-macro_rules! lines {
+macro_rules! line_codec {
     ($type:ident: $($keywords:literal $variant:ident $fields:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];)+) => {
         #[allow(unused, reason = "not every table needs all of this")]
         impl $type {
@@ -64,7 +64,7 @@ macro_rules! lines {
             }
 
             /// Returns the keywords that start this value's line.
-            fn first_words(&self) -> &'static str {
+            fn keywords(&self) -> &'static str {
                 match self {
                     $($type::$variant $fields $(if $guard)? => $keywords,)+
                 }
@@ -74,7 +74,7 @@ macro_rules! lines {
             fn push_fields(&self, out: &mut String) {
                 match self {
                     $($type::$variant $fields $(if $guard)? => {
-                        $(lines!(@push $label $field out);)*
+                        $(line_codec!(@push $label $field out);)*
                     })+
                 }
             }
@@ -87,7 +87,7 @@ macro_rules! lines {
                 let (mut min_rest, mut best_error) = (usize::MAX, None);
                 $(if let Some(mut line) = tokens.after_words(word, $keywords) {
                     let mut parse = || {
-                        $(let $field = lines!(@take $label line)?;)*
+                        $(let $field = line_codec!(@take $label line)?;)*
                         Ok($type::$variant $fields)
                     };
                     let (result, rest_len) = (parse(), line.clone().rest().len());
@@ -110,4 +110,4 @@ macro_rules! lines {
     (@take $form:ident $line:ident) => { ($form.take)(&mut $line) };
 }
 
-pub(crate) use lines;
+pub(crate) use line_codec;

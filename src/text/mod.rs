@@ -27,7 +27,7 @@ mod value;
 
 pub use error::TextError;
 pub use fields::Fields;
-pub(crate) use line::lines;
+pub(crate) use line::line_codec;
 pub use line::{Field, Form};
 #[doc(hidden)]
 pub use list::join_with_and;

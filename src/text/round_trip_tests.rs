@@ -5,7 +5,7 @@
 
 use super::random::Random;
 use super::{Strings, is_hidden, quote};
-use crate::effort::cases;
+use crate::effort::case_count;
 
 /// Returns a random string, biased towards characters that are part of the line syntax or need escaping.
 pub fn random_text(random: &mut Random) -> String {
@@ -31,7 +31,7 @@ pub fn assert_round_trip(lines: &[&str], reencode: impl Fn(&str) -> Option<Strin
     let mut random = Random::from_seed(1);
     for line in lines {
         assert_eq!(reencode(line).as_deref(), Some(*line));
-        for _ in 0..cases(40) {
+        for _ in 0..case_count(40) {
             let longer = with_longer_strings(line, &mut random);
             assert_eq!(reencode(&longer).as_ref(), Some(&longer));
             let renumbered = with_another_number(line, &mut random);
@@ -45,7 +45,7 @@ pub fn assert_round_trip(lines: &[&str], reencode: impl Fn(&str) -> Option<Strin
 pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String>) {
     let mut random = Random::from_seed(2);
     let mut accepted_count = 0;
-    for line in lines.iter().cycle().take(cases(100) as usize * lines.len()) {
+    for line in lines.iter().cycle().take(case_count(100) as usize * lines.len()) {
         let mut corrupted = line.as_bytes().to_vec();
         match random.below(3) {
             0 => corrupted = with_misplaced_word(line, &mut random).into_bytes(),

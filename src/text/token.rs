@@ -100,7 +100,7 @@ impl<'a> Tokens<'a> {
 
     /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::allow_any_field_order`]
     /// has not been called.
-    pub fn named_fields(&self) -> Option<Tokens<'a>> {
+    pub fn unordered_fields(&self) -> Option<Tokens<'a>> {
         self.unordered_fields.map(|rest| Tokens { rest, ..self.clone() })
     }
 
@@ -257,7 +257,7 @@ fn word_len(text: &str) -> usize {
 mod tests {
     use super::super::random::Random;
     use super::*;
-    use crate::effort::cases;
+    use crate::effort::case_count;
 
     #[test]
     fn numbers_are_strict() {
@@ -269,7 +269,7 @@ mod tests {
         }
         assert_eq!((number("0"), number("9007199254740991")), (Some(0), Some(MAX_NUMBER)));
         let mut random = Random::from_seed(1);
-        for _ in 0..cases(1_000) {
+        for _ in 0..case_count(1_000) {
             let value = random.next_u64() >> random.below(64);
             let mut text = String::new();
             push_number(&mut text, value);

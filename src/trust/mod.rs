@@ -133,7 +133,7 @@ impl Trust {
 
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
     /// closes, and before a new hello from it is checked.
-    pub fn forget_distrust(&mut self, peer: NodeId) {
+    pub fn clear_distrust(&mut self, peer: NodeId) {
         self.untrusted.remove(&peer);
         self.refused_by.remove(&peer);
     }
@@ -224,7 +224,7 @@ impl Trust {
     }
 
     /// Decides a client's request to readmit `node` with its new disk. `is_leader` refers to this node.
-    pub fn readmission(&self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission {
+    pub fn decide_readmission(&self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission {
         let peer_hello = self.untrusted.get(&node);
         let reason = peer_hello.and_then(|hello| self.distrust_reason(hello, 0, log));
         match (self.lost_majority_error(log), peer_hello.zip(reason)) {

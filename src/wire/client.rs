@@ -39,7 +39,7 @@ use super::lines::LineError;
 pub use super::status::NodeStatus;
 use super::status::STATUS;
 use crate::settings::cluster::check_address;
-use crate::text::{Field, Fields, Form, TextError, Tokens, lines, one_of, plain, shorten, unplain};
+use crate::text::{Field, Fields, Form, TextError, Tokens, line_codec, one_of, plain, shorten, unplain};
 use crate::types::field::{push_id, read_real_id, real_id};
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
 
@@ -104,7 +104,7 @@ impl Request {
 
     /// Returns true for a linearizable read, but not for a `local` one. Only the leader can serve a linearizable read,
     /// because the response must reflect every write committed before the request.
-    pub fn is_read(&self) -> bool {
+    pub fn is_linearizable_read(&self) -> bool {
         matches!(
             self,
             Request::Get { local: false, .. } | Request::Keys { local: false, .. } | Request::Log { local: false, .. }
@@ -113,7 +113,7 @@ impl Request {
 
     /// Appends the encoded request to `out`, without `\n`.
     pub fn encode(&self, out: &mut String) {
-        out.push_str(self.first_words());
+        out.push_str(self.keywords());
         self.push_fields(out);
     }
 
@@ -130,7 +130,7 @@ impl Request {
 
 // Generates the encoder and the parser. Each row has the keywords, the variant, and its fields. Each field is preceded
 // by its label on the wire, or by its `Form`: a pair of an encoder (`push`) and a parser (`take`).
-lines! { Request:
+line_codec! { Request:
     "append" Append { session, text } = [SESSION session TEXT text];
     "put" Write { session, write } if (write.kind == WriteKind::Put) = [SESSION session PUT write];
     "append-to" Write { session, write } = [SESSION session APPEND_TO write];
@@ -209,7 +209,7 @@ pub enum ErrorCode {
     Other,
 }
 
-lines! { ErrorCode:
+line_codec! { ErrorCode:
     "no-leader" NoLeader {} = [];
     "busy" Busy {} = [];
     "unconfirmed" Unconfirmed {} = [];
@@ -232,7 +232,7 @@ lines! { ErrorCode:
 const CODE: Form<ErrorCode> = Form {
     push: |code, out| {
         if *code != ErrorCode::Other {
-            out.extend([" ", code.first_words()]);
+            out.extend([" ", code.keywords()]);
             code.push_fields(out);
         }
     },
@@ -363,7 +363,7 @@ impl Answer {
 
     /// Appends the encoded response to `out`, without `\n`.
     pub fn encode(&self, out: &mut String) {
-        out.push_str(self.first_words());
+        out.push_str(self.keywords());
         self.push_fields(out);
         if *self == Answer::Help {
             out.extend([" ", HELP]);
@@ -392,7 +392,7 @@ impl fmt::Display for Answer {
     }
 }
 
-lines! { Answer:
+line_codec! { Answer:
     "ok watching" Watching { node, past } = ["" node PAST past];
     "ok fault" Faulted {} = [];
     "ok" Appended(id) = [ID id];

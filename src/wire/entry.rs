@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use crate::text::{Field, Form, TextError, Tokens, hex, is_plainly_quoted, lines, push_quoted};
+use crate::text::{Field, Form, TextError, Tokens, hex, is_plainly_quoted, line_codec, push_quoted};
 use crate::types::field::{client_id, node_id, push_id, read_real_id};
 use crate::types::{
     Command, DiskId, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, Names, Session, WriteKind,
@@ -25,7 +25,7 @@ use crate::types::{
 
 // Generates the encoder and the parser. Each row has the keyword, the variant, and its fields in order. Each field is
 // preceded by its label on the wire, or by a `Form` constant: a custom encoder (`push`) and parser (`take`).
-lines! { Command:
+line_codec! { Command:
     "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];
     "append" Append { session, text } = [SESSION session TEXT text];
@@ -56,7 +56,7 @@ pub fn read_entry(tokens: &mut Tokens) -> Result<Entry, TextError> {
 
 /// Appends the encoded command to `out`.
 pub fn push_command(out: &mut String, command: &Command) {
-    out.push_str(command.first_words());
+    out.push_str(command.keywords());
     command.push_fields(out);
 }
 

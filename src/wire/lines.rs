@@ -135,7 +135,7 @@ impl<R: Read> LineReader<R> {
     }
 
     /// Marks the stream as a peer's: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
-    pub fn trust(&mut self) {
+    pub fn use_peer_limits(&mut self) {
         self.release_buffer(Vec::new());
         (self.max_len, self.budget) = (MAX_LINE_BYTES, None);
     }
@@ -286,7 +286,7 @@ fn validate(line: &[u8]) -> Result<&str, LineError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::cases;
+    use crate::effort::case_count;
     use crate::text::random::Random;
 
     /// Yields its bytes in chunks of random length, interleaved with interruptions and timeouts.
@@ -317,7 +317,7 @@ mod tests {
     #[test]
     fn lines_are_independent_of_chunk_boundaries() {
         // `cases` multiplies the count by the environment variable `CASES`.
-        for seed in 0..cases(10) {
+        for seed in 0..case_count(10) {
             let mut random = Random::from_seed(seed);
             let max_len = 1 << random.below(20);
             let lengths = [0, 1, 5, 100, 4095, 4096, 10_000, 300_000, MAX_LINE_BYTES - 1];
@@ -416,7 +416,7 @@ mod tests {
         assert_eq!(available(), 128 * 1024);
         // A trusted peer does not use the budget.
         let mut peer = LineReader::within(text.as_bytes(), 40_000, &budget);
-        peer.trust();
+        peer.use_peer_limits();
         assert!(matches!(peer.read(), Ok(Line::Complete(_))));
         assert_eq!(available(), 128 * 1024);
         assert_eq!(budget.spare().len(), 1, "the long buffer is kept for reuse");

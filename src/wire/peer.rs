@@ -30,7 +30,7 @@ use std::iter;
 use std::sync::Arc;
 
 use super::entry::{push_entry, read_entry};
-use crate::text::{Field, Form, TextError, Tokens, Word, impl_word, lines, push_quoted};
+use crate::text::{Field, Form, TextError, Tokens, Word, impl_word, line_codec, push_quoted};
 use crate::types::field::{any_id, push_id};
 use crate::types::message::MAX_APPEND_ENTRIES;
 use crate::types::message::{Body, Conflict, Message};
@@ -38,7 +38,7 @@ use crate::types::{Disk, DiskId, Entry, EntryId, Hello, MAX_CLUSTER_SIZE, NodeId
 
 // Generates the encoder and the parser for everything but `term=`. Each row has the keyword, the variant, and its
 // fields. Each field is preceded by its label on the wire, or by a `Form`: a custom encoder and parser.
-lines! { Body:
+line_codec! { Body:
     "append-entries" AppendEntries { prev, commit, heartbeat, round, entries, sum } =
         [PREV prev "commit=" commit "heartbeat=" heartbeat "round=" round "entries=" entries "sum=" sum];
     "append-entries-reply" Matched { index, round } = ["matched=" index "round=" round];
@@ -93,7 +93,7 @@ pub fn decode_hello(line: &str) -> Result<Hello, TextError> {
 
 /// Appends a message, without `\n`.
 pub fn encode(message: &Message, out: &mut String) {
-    out.push_str(message.body.first_words());
+    out.push_str(message.body.keywords());
     message.term.push_field("term=", out);
     message.body.push_fields(out);
 }

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 /// This many random cases in `cargo test`; `CASES=10` makes it ten times as many.
-pub fn cases(few: u64) -> u64 {
+pub fn case_count(few: u64) -> u64 {
     let times = env::var("CASES").map_or(Ok(1), |times| times.parse());
     few * times.unwrap_or_else(|error| panic!("CASES is how many times as many random cases: {error}"))
 }
 
 /// The CPU time of this thread, so that other work of the machine does not count. On a system that does not report it,
 /// the time that has passed.
-pub fn work_time() -> Duration {
+pub fn cpu_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     // Linux counts it when a thread gives way, and else every few milliseconds.
     thread::yield_now();

@@ -18,11 +18,11 @@ const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
         "current_term voted_for log commit_index links state trust",
-        "config now leader_commit last_applied output snapshot incoming_snapshot discarded_snapshot \
-         saved_commit diverged_at last_contact append_rate window ready",
+        "config now leader_commit last_applied reporting snapshot incoming_snapshot discarded_snapshot \
+         saved_commit diverged_at last_contact append_burst window ready",
     ),
     // What waits is for clients alone.
-    ("Leader", "progress round", "pending_writes pending_bytes heartbeat_due starts_round pending_reads"),
+    ("Leader", "progress round", "pending_writes pending_bytes heartbeat_due round_due pending_reads"),
     (
         "Progress",
         "match_index acknowledged_index acknowledged_round next_index commit_sent mode",

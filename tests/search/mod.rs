@@ -27,7 +27,7 @@ use super::instruction::Instruction;
 use super::judge;
 use super::members::Members;
 use super::state::{TraceItem, VirtualCluster};
-use crate::effort::cases;
+use crate::effort::case_count;
 use crate::raft::Raft;
 use crate::text::random::Random;
 use crate::types::NodeId;
@@ -92,7 +92,7 @@ fn no_level_can_be_reached_with_fewer_moves() {
 pub fn nodes(story: &str) -> Vec<Raft> {
     let mut cluster = VirtualCluster::default();
     for line in super::Story::read(story).lines {
-        cluster.play(&line.says).unwrap();
+        cluster.execute_instruction(&line.says).unwrap();
     }
     cluster.nodes.into_values().filter_map(|node| node.raft).collect()
 }
@@ -102,13 +102,13 @@ pub fn nodes(story: &str) -> Vec<Raft> {
 #[test]
 fn the_search_moves_and_judges_as_a_story_does() {
     let (mut broken, promises) = (0, [Property::ElectionSafety, Property::LeaderCompleteness]);
-    for seed in 0..cases(50) {
+    for seed in 0..case_count(50) {
         println!("seed {seed}");
         let mut random = Random::from_seed(seed);
         let mut cluster = VirtualCluster::default();
         let bug = if seed % 8 == 0 { String::new() } else { format!(" bug={}", seed % 8) };
         let lab = format!("lab 3 pre-vote=off{bug}");
-        cluster.play(&Instruction::read(&lab, Members::default(), &[]).unwrap()).unwrap();
+        cluster.execute_instruction(&Instruction::read(&lab, Members::default(), &[]).unwrap()).unwrap();
         let (mut situation, mut history) = (Situation::of(&cluster), History::default());
         let (mut events, mut seen) = (Vec::new(), BTreeSet::new());
         for _ in 0..60 {

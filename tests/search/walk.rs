@@ -128,7 +128,7 @@ impl Place {
             let Some(claims) = steps.get(*step) else { return true };
             for (at, claim) in claims.iter().enumerate() {
                 let line = std::iter::once((0, Some(event), &*text));
-                let holds = matches!(claim.judge(line, &Entries::default()), Finding::Holds(_));
+                let holds = matches!(claim.check(line, &Entries::default()), Finding::Holds(_));
                 *bits |= u64::from(holds) << at;
             }
             if bits.count_ones() as usize == claims.len() {
@@ -306,7 +306,7 @@ fn orders(size: u64) -> Vec<Vec<u64>> {
 pub fn search(begin: &str, bounds: Bounds) -> Result<Found, String> {
     let (mut cluster, mut history) = (VirtualCluster::default(), History::default());
     for line in Story::read(begin).lines {
-        cluster.play(&line.says)?;
+        cluster.execute_instruction(&line.says)?;
         history.look(&Situation::of(&cluster));
     }
     let size = cluster.nodes.len() as u64;
@@ -382,7 +382,7 @@ fn lines(mut cluster: VirtualCluster, place: Place, path: &[Move], search: &Sear
             }
         };
         for line in next {
-            cluster.play(&Instruction::read(&line, members, &[])?)?;
+            cluster.execute_instruction(&Instruction::read(&line, members, &[])?)?;
             lines.push(line);
         }
         now.go(*one, search);

@@ -320,7 +320,7 @@ impl World {
         let Some((probe, _)) = caller.probes.remove(&socket.id) else { return Ok(()) };
         let connection = Connection { socket, sent: 0, read: 0, unread: BTreeMap::new(), is_broken: false };
         let probed = result.map(|(status, syncing)| Probed { connection, status, syncing });
-        caller.route.probed(in_lab(self.now), &probe, probed);
+        caller.route.on_probe_result(in_lab(self.now), &probe, probed);
         self.goes_on(socket.caller)
     }
 

@@ -102,7 +102,10 @@ impl World {
 
     fn has(&self, n: usize, id: EntryId, text: &str) -> bool {
         let strings = self.nodes[n].store.strings();
-        strings.since(strings.place_of(id.index)).next().is_some_and(|(there, same)| *there == id && **same == *text)
+        strings
+            .iter_from(strings.position_of(id.index))
+            .next()
+            .is_some_and(|(there, same)| *there == id && **same == *text)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::session::change::Change;
 use crate::session::changes::{self, Changes, WINDOW};
 use crate::session::endpoints::Whom;
 use crate::session::exchange::{Exchange, Heard};
-use crate::session::log_reader::{LogReader, Read};
+use crate::session::log_reader::{LogReader, ReadOutcome};
 use crate::session::question::Question;
 use crate::store::limits::MAX_SESSIONS;
 use crate::text::random::Random;
@@ -64,7 +64,7 @@ struct Input {
 pub enum Done {
     Change(changes::Outcome),
     Resume(Answer),
-    Read(Read),
+    Read(ReadOutcome),
 }
 
 fn done<T>(heard: Heard<T>, kind: impl FnOnce(T) -> Done) -> Heard<Done> {
@@ -142,7 +142,7 @@ impl World {
             return Ok(());
         };
         log.through = node.applied;
-        for (id, text) in node.store.strings().since(log.strings.len()) {
+        for (id, text) in node.store.strings().iter_from(log.strings.len()) {
             if let Some(first) = log.places.insert(text.clone(), log.strings.len()) {
                 return fail("exactly once", format!("{text:?} is written twice: {} and {id}", log.strings[first].0));
             }
@@ -248,7 +248,7 @@ impl World {
                     self.starts_any(at);
                     return Ok(());
                 };
-                let (mut changes, done) = Changes::resume_before(Session { client, seq: expected });
+                let (mut changes, done) = Changes::resume_with_replay(Session { client, seq: expected });
                 if self.mutant == Some(Mutant::ResumedCountsAsNew) && done > 0 {
                     changes = as_if_new(client, done);
                 }
@@ -256,7 +256,7 @@ impl World {
                 // Its input may be slow to start.
                 think *= 10;
             }
-            (_, Done::Read(Read::Page(page))) => {
+            (_, Done::Read(ReadOutcome::Page(page))) => {
                 for item in page.items {
                     let Answer::Entry { id, text } = item else { unreachable!() };
                     let expected = program.printed.as_ref().map_or(Some(0), |last| Some(log.place(last)? + 1));
@@ -265,8 +265,8 @@ impl World {
                     }
                 }
             }
-            (_, Done::Read(Read::Behind(_))) => {}
-            (_, Done::Read(Read::Replaced(_))) if is_lost => {
+            (_, Done::Read(ReadOutcome::Behind(_))) => {}
+            (_, Done::Read(ReadOutcome::Replaced(_))) if is_lost => {
                 self.starts_any(at);
                 return Ok(());
             }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::effort::cases;
+use crate::effort::case_count;
 use crate::event::PeerState;
 use crate::raft::ready::{Effect, Input, Refusal};
 use crate::raft::rules::Paper;
@@ -212,7 +212,7 @@ fn some_input(random: &mut Random, life: &Life, token: u64) -> Input {
 
 #[test]
 fn whatever_a_peer_says_nothing_panics() {
-    let lives = cases(325);
+    let lives = case_count(325);
     let (mut led, mut installed, mut made) = (0, 0, 0);
     for seed in 0..lives {
         let mut random = Random::from_seed(seed);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::iter::once;
 
-use crate::effort::cases;
+use crate::effort::case_count;
 use crate::play::state::VirtualCluster;
 use crate::play::{self, COMMANDS, Instruction, Members, story};
 use crate::text::random::Random;
@@ -45,7 +45,7 @@ fn line(random: &mut Random) -> String {
 #[test]
 fn random_stories_end_well() {
     let (mut refused, mut elections) = (0, 0);
-    for seed in 0..cases(100) {
+    for seed in 0..case_count(100) {
         // It is shown if this test fails.
         println!("seed {seed}");
         let mut random = Random::from_seed(seed);
@@ -60,7 +60,7 @@ fn random_stories_end_well() {
         let mut play = |line: &String| {
             let says = Instruction::read(line, Members(cluster.nodes.len() as u64), &strings)?;
             strings.extend(says.strings());
-            cluster.play(&says)
+            cluster.execute_instruction(&says)
         };
         let errors = lines.iter().filter(|line| play(line).is_err()).count();
         assert_eq!(errors > 0, wrong.is_some(), "{text}\n{wrong:?}");

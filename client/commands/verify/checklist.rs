@@ -233,7 +233,7 @@ pub fn never_rejoined(logs: &Logs) -> Vec<String> {
     let never_rejoined = last.into_values().filter(|restart| !restart.has_followed && !restart.stopped_early);
     never_rejoined
         .map(|restart| {
-            let place = logs.lines.get(restart.first).map(|line| logs.place(line.place)).unwrap_or_default();
+            let place = logs.lines.get(restart.first).map(|line| logs.format_place(line.place)).unwrap_or_default();
             format!("{} restarted at {place} and never followed a leader", restart.node)
         })
         .collect()

@@ -24,7 +24,7 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
 
 /// What is missing or changed, and where. `None`: a kill has cut off this line, so nothing is missing.
 pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
-    let place = logs.place(hole.place());
+    let place = logs.format_place(hole.place());
     Some(match hole {
         Hole::Missing { node, first, last, .. } if first == last => {
             format!("line {first} of {node} is missing before {place}")

@@ -42,7 +42,7 @@ impl Report {
     /// Adds a line of the logs, indented, with its file and line number.
     fn quote(&mut self, logs: &Logs, number: usize) {
         if let Some(line) = logs.lines.get(number) {
-            self.line(&format!("        {}  {}", logs.place(line.place), line.event));
+            self.line(&format!("        {}  {}", logs.format_place(line.place), line.event));
         }
     }
 }

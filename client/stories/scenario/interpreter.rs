@@ -462,7 +462,7 @@ impl Interpreter<'_> {
     }
 
     fn claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
-        let claim = claim.after(self.base);
+        let claim = claim.offset_by(self.base);
         // Some claims also need the lines before the story.
         let first_line = if claim.asks_judge() { 0 } else { self.first_line };
         let deadline = Instant::now() + self.harness.options.timeout;
@@ -479,7 +479,7 @@ impl Interpreter<'_> {
                 .filter_map(|line| line.1)
                 .for_each(|event| self.entries.learn(event));
             self.next_unread_line = self.harness.received();
-            match claim.judge(self.harness.lines_since(first_line), &self.entries) {
+            match claim.check(self.harness.lines_since(first_line), &self.entries) {
                 Finding::Missing { .. } | Finding::Kept(_) if !timed_out => {}
                 finding => break finding,
             }

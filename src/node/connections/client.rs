@@ -57,7 +57,7 @@ impl<'a> Client<'a> {
     /// Reads and handles one request. An error closes the connection.
     fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<()> {
         let line = reader.read();
-        self.conn.node.gate.wait_if_paused();
+        self.conn.node.pause_gate.wait_if_paused();
         let reason = match line {
             Ok(Line::Complete(line)) => return self.dispatch(line),
             Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
@@ -165,7 +165,7 @@ impl<'a> Client<'a> {
     fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
         let node = &self.conn.node;
-        let (mut watcher, history_lines) = node.log.watch(with_history);
+        let (mut watcher, history_lines) = node.event_log.watch(with_history);
         Answer::Watching { node: node.id, past: history_lines }.encode(&mut self.output);
         self.output.push('\n');
         let mut lines = Vec::new();

@@ -54,14 +54,14 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
         // The first line is an HTTP request line. On this port, that means XML-RPC from the lab's Python client.
         return lab_client::serve(conn, prefix, &slot);
     }
-    node.gate.wait_if_paused();
+    node.pause_gate.wait_if_paused();
     if reader.has_line() && reader.buffered().split(|byte| b" \r\n".contains(byte)).next() == Some(b"hello") {
         match handshake(conn, &mut reader) {
             Ok(Some(hello)) => {
                 drop(client_counter);
                 reader.stream().switch_to_peer();
                 // Peers may send longer lines than clients.
-                reader.trust();
+                reader.use_peer_limits();
                 serve_peer(conn, &mut reader, hello);
             }
             // The peer has disconnected, or a fault has cut the link. Send no reply.
@@ -71,7 +71,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     } else if peers_only {
         conn.refuse(NO_SLOT_MESSAGE);
         linger(stream);
-    } else if let Ok(writer) = ReplyWriter::new(stream.clone(), node.gate.clone(), unanswered) {
+    } else if let Ok(writer) = ReplyWriter::new(stream.clone(), node.pause_gate.clone(), unanswered) {
         Client::new(conn, writer).serve(&mut reader);
     }
 }
@@ -132,9 +132,9 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
     let error = loop {
         // A long message may arrive slowly. Meanwhile, `Input::Arriving` tells the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
-            node.gate.wait_if_paused();
+            node.pause_gate.wait_if_paused();
             if last_reported.elapsed() >= PROGRESS_NOTICE_INTERVAL
-                && !link.faults().cut_from
+                && !link.faults().inbound_cut
                 && let Some(term) = arriving_term(reader.buffered())
             {
                 link.record_received();
@@ -148,8 +148,8 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
             Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => break None,
             Err(error) => break Some(error.to_string()),
         };
-        node.gate.wait_if_paused();
-        if link.faults().cut_from {
+        node.pause_gate.wait_if_paused();
+        if link.faults().inbound_cut {
             continue;
         }
         link.record_received();

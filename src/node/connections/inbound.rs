@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use super::permits::Permits;
 use crate::node::faults;
 use crate::node::inbox::{Incoming, ReplyTo};
-use crate::node::limits::{CLIENT_LINE_BYTES, PAGE_PERMITS};
+use crate::node::limits::{LINE_BUDGET_BYTES, PAGE_PERMITS};
 use crate::node::replies::reply::Reply;
 use crate::node::shared::Shared;
 use crate::requests::questions;
@@ -38,7 +38,7 @@ impl ClientBudgets {
     pub fn new() -> Arc<ClientBudgets> {
         // Each reply to a read is one page of results, and takes one permit.
         let (local_read_permits, quorum_read_permits) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
-        let line_memory = Budget::new(CLIENT_LINE_BYTES);
+        let line_memory = Budget::new(LINE_BUDGET_BYTES);
         Arc::new(ClientBudgets { line_memory, local_read_permits, quorum_read_permits })
     }
 }
@@ -85,7 +85,7 @@ impl Connection {
                 reply_channel.receiver.recv().map_err(io::Error::other)
             }
         };
-        self.node.gate.wait_if_paused();
+        self.node.pause_gate.wait_if_paused();
         result
     }
 
@@ -100,7 +100,7 @@ impl Connection {
         self.node.inbox.push(Incoming::Request { request: request.clone(), reply: ReplyTo::Thread(sender) });
         loop {
             match receiver.recv_timeout(SYNC_PATIENCE) {
-                Err(RecvTimeoutError::Timeout) => self.node.gate.wait_if_paused(),
+                Err(RecvTimeoutError::Timeout) => self.node.pause_gate.wait_if_paused(),
                 result => return result.map_err(io::Error::other),
             }
             if let Some(reply) = self.reply_during_sync(request) {

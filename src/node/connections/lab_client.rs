@@ -7,7 +7,7 @@
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{self, MethodCall, Value};
 use crate::http::{Head, HttpError, Response, Service, caller, server};
-use crate::node::limits::XML_RPC_EXEMPT_BYTES;
+use crate::node::limits::XML_RPC_UNCOUNTED_BYTES;
 use crate::node::replies::reply::Reply;
 use crate::text::shorten;
 use crate::types::{MAX_TEXT_BYTES, Role};
@@ -54,7 +54,8 @@ impl<'a> Service for LabClient<'a> {
             return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
         }
         caller::check_content_type(head, "text/xml").map_err(refuse)?;
-        let (budget, bytes) = (&*self.0.budgets.line_memory, head.max_body_len().saturating_sub(XML_RPC_EXEMPT_BYTES));
+        let (budget, bytes) =
+            (&*self.0.budgets.line_memory, head.max_body_len().saturating_sub(XML_RPC_UNCOUNTED_BYTES));
         if !budget.take(bytes) {
             let reason = "too many long requests at the same time; try again later";
             return Err(refuse(HttpError { status: 503, why: reason.to_string() }));
@@ -64,7 +65,7 @@ impl<'a> Service for LabClient<'a> {
 
     /// Executes the XML-RPC call in `body`.
     fn answer(&self, _: &Head, body: Vec<u8>, reservation: MemoryReservation<'a>) -> Response {
-        self.0.node.gate.wait_if_paused();
+        self.0.node.pause_gate.wait_if_paused();
         let request = MethodCall::read(&body).and_then(to_request);
         drop((body, reservation));
         let response = match request {
@@ -78,7 +79,7 @@ impl<'a> Service for LabClient<'a> {
     }
 
     fn refuse(&self, error: &HttpError) -> Response {
-        self.0.node.gate.wait_if_paused();
+        self.0.node.pause_gate.wait_if_paused();
         self.log_invalid(&error.why);
         Response::new(error.status, format!("{}\n", error.why)).with("Content-Type", "text/plain; charset=utf-8")
     }

@@ -13,7 +13,7 @@ use super::connection;
 use super::inbound::{ClientBudgets, Connection, NO_SLOT_MESSAGE};
 use crate::node::inbox::Incoming;
 use crate::node::limits::{
-    ACCEPT_RETRY_DELAY, CONNECTION_STACK, EVICTION_DELAY, LARGE_STACK, MAX_CLIENTS, PEER_SLOTS, RESERVED_FILES,
+    ACCEPT_RETRY_DELAY, CONNECTION_STACK, EVICTION_GRACE_PERIOD, LARGE_STACK, MAX_CLIENTS, PEER_SLOTS, RESERVED_FILES,
 };
 use crate::node::shared::Shared;
 use crate::node::threads;
@@ -46,7 +46,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
                 continue;
             }
         };
-        node.gate.wait_if_paused();
+        node.pause_gate.wait_if_paused();
         conn_id += 1;
         let conn =
             Connection { node: node.clone(), budgets: budgets.clone(), stream: Arc::new(stream), address, id: conn_id };
@@ -54,7 +54,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
         let is_full = || Arc::strong_count(&client_counter) > slots.capacity() + PEER_SLOTS;
         if slot.is_some() && is_full() {
             // The threads of evicted connections still count towards the limit. Give them time to exit.
-            thread::sleep(EVICTION_DELAY);
+            thread::sleep(EVICTION_GRACE_PERIOD);
         }
         if is_full() {
             refuse_quickly(&conn, NO_SLOT_MESSAGE);

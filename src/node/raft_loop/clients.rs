@@ -61,7 +61,9 @@ impl Clients {
             Request::Session => questions::session(replica.store.last_applied(), self.random.next_u64()).into(),
             Request::Status => Answer::Status(Box::new(replica.status())).into(),
             // A linearizable read, which the algorithm has already confirmed.
-            read if read.is_read() => Reply::Page(questions::page(read, &replica.store, replica.time_since_contact())),
+            read if read.is_linearizable_read() => {
+                Reply::Page(questions::page(read, &replica.store, replica.time_since_contact()))
+            }
             _ if replica.node.is_rejected() => Answer::not_ready("a majority of the nodes rejects it").into(),
             query => {
                 Reply::Page(self.local_reads.page(query, &replica.raft, &replica.store, replica.time_since_contact()))

@@ -72,8 +72,8 @@ impl Compaction {
     /// Handles a result of the snapshot thread. Returns the input for the algorithm, if there is one.
     pub fn on_result(&mut self, result: SnapshotResult, replica: &mut Replica) -> Result<Option<Input>, DiskError> {
         match result {
-            SnapshotResult::Made(Ok(snapshot)) => self.publish(snapshot, replica),
-            SnapshotResult::Made(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
+            SnapshotResult::Written(Ok(snapshot)) => self.publish(snapshot, replica),
+            SnapshotResult::Written(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
             SnapshotResult::Verified(result) => self.on_verified(result, replica).map(|()| None),
             SnapshotResult::Stored(meta, outcome) => Ok(Some(self.on_chunk_stored(meta, outcome?, replica))),
         }

@@ -27,7 +27,7 @@ impl RaftLoop {
 
     /// Logs the counts of suppressed CLIENT lines at once if the last step has changed the term, the role or the
     /// leader. If they were logged later, they would appear with the wrong term or role.
-    pub(super) fn flush_outdated_lines(&mut self, old_status: &NodeStatus) {
+    pub(super) fn flush_counts_on_change(&mut self, old_status: &NodeStatus) {
         let raft = &self.replica.raft;
         if (raft.current_term(), raft.role(), raft.leader()) != (old_status.term, old_status.role, old_status.leader) {
             self.clients.flush_suppressed(&self.replica);

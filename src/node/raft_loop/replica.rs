@@ -11,7 +11,7 @@ use crate::disk::{LogEnd, Wal};
 use crate::event::{Event, Fact};
 use crate::node::limits::{EXTRA_HEARTBEAT_GAP, MAX_LOGGED_EXTRA_HEARTBEATS};
 use crate::node::shared::Shared;
-use crate::policy::Burst;
+use crate::policy::BurstDetector;
 use crate::raft::Raft;
 use crate::raft::ready::{Input, Ready};
 use crate::requests::questions::{self, Metrics};
@@ -41,7 +41,7 @@ pub struct Replica {
     /// An earlier run of this node has applied and printed the entries up to this index.
     pub committed_at_start: Index,
     /// Detects a high rate of extra heartbeats, which a leader sends between its regular ones to confirm reads.
-    extra_heartbeats: Burst,
+    extra_heartbeats: BurstDetector,
 }
 
 /// Measures the load for `status`, about once per second.
@@ -93,7 +93,7 @@ impl Replica {
             saved_commit,
             is_stdout_slow: false,
             committed_at_start: saved_commit,
-            extra_heartbeats: Burst::new(MAX_LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
+            extra_heartbeats: BurstDetector::new(MAX_LOGGED_EXTRA_HEARTBEATS, EXTRA_HEARTBEAT_GAP),
         }
     }
 
@@ -125,14 +125,14 @@ impl Replica {
             return;
         }
         self.extra_heartbeats.record(at);
-        if self.extra_heartbeats.ends_at(at).is_none() {
+        if self.extra_heartbeats.active_until(at).is_none() {
             ready.events().push(Event { at, node: self.node.id, term, role, fact });
         }
     }
 
     /// Merges the lines of consecutive entries while standard output cannot keep up. Reports when that starts and ends.
     fn merge_lines_if_stdout_slow(&mut self, ready: &mut Ready) {
-        let needs_ranges = self.node.log.needs_ranges(self.is_stdout_slow, ready.events().len());
+        let needs_ranges = self.node.event_log.needs_ranges(self.is_stdout_slow, ready.events().len());
         if std::mem::replace(&mut self.is_stdout_slow, needs_ranges) != needs_ranges {
             let text = match needs_ranges {
                 true => "standard output is read too slowly: consecutive entries share a line until it has caught up",
@@ -194,7 +194,7 @@ impl Replica {
     }
 
     fn print(&self, fact: Fact, at: Duration, (term, role): (Term, Role)) {
-        self.node.log.report(Event { at, node: self.node.id, term, role, fact });
+        self.node.event_log.report(Event { at, node: self.node.id, term, role, fact });
     }
 
     /// Returns the time since this node last heard from a leader or, as leader, from a majority.

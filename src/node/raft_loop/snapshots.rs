@@ -40,7 +40,7 @@ pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>
         while worker_jobs.take_all(&mut batch, None) {
             for job in batch.drain(..) {
                 let result = match job {
-                    Job::Write(writer) => SnapshotResult::Made(writer.make()),
+                    Job::Write(writer) => SnapshotResult::Written(writer.write_temp_file()),
                     Job::Verify(file) => SnapshotResult::Verified(file.verify()),
                     Job::Store(chunk) => SnapshotResult::Stored(chunk.meta, chunk_writer.store(&chunk)),
                     Job::Drop(value) => {

@@ -47,7 +47,7 @@ impl Claim {
             Word::Text(text) => ("$", quote(text)),
             Word::Term(term) => ("t", format!("t{term}")),
             // `kind` returns "node_1" for any node name.
-            Word::Other(other) => (if word.kind() == "node_1" { "%" } else { other }, other.clone()),
+            Word::Other(other) => (if word.token() == "node_1" { "%" } else { other }, other.clone()),
         });
         let (pattern, values): (Vec<&str>, Vec<String>) = pairs.unzip();
         let Some((_, phrase)) = PHRASES.iter().find(|(key, _)| *key == pattern.join(" ")) else {

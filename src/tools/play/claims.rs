@@ -149,7 +149,7 @@ impl ReadClaim for Claim {
 impl Claim {
     /// Returns an error if no line can ever contain these words in this order.
     fn validate(&self) -> Result<(), String> {
-        let tokens: Vec<&str> = self.words.iter().map(Word::kind).collect();
+        let tokens: Vec<&str> = self.words.iter().map(Word::token).collect();
         let is_client = self.subject == Subject::Client;
         // `LEADER` matches the role column, but `leader` matches a word in the message, which often refers to another
         // node. A claim with `leader` but no topic or `->` probably means `LEADER`.
@@ -180,7 +180,7 @@ impl Claim {
     }
 
     /// Returns this claim with its indexes and terms offset by `base`, the last log entry when the story starts.
-    pub fn after(&self, base: EntryId) -> Claim {
+    pub fn offset_by(&self, base: EntryId) -> Claim {
         let shift = |word: &Word| match word {
             Word::Entry(id) => Word::Entry(EntryId::new(id.index + base.index, id.term + base.term)),
             Word::Term(term) => Word::Term(term + base.term),
@@ -201,7 +201,7 @@ impl Claim {
 
     /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
     /// event.
-    pub fn judge<'a>(
+    pub fn check<'a>(
         &self,
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
         entries: &Entries,
@@ -229,7 +229,7 @@ impl Claim {
             _ => None,
         };
         let words = || self.words.iter().zip(&entry_sets);
-        let tokens: Vec<&str> = self.words.iter().map(Word::kind).filter(|token| !fits_any_topic(token)).collect();
+        let tokens: Vec<&str> = self.words.iter().map(Word::token).filter(|token| !fits_any_topic(token)).collect();
         let mut evidence = Vec::new();
         for (index, event, text) in run.clone() {
             let Some(source) = source_of(event) else { continue };
@@ -257,7 +257,7 @@ impl Claim {
     }
 }
 
-/// Returns whether the line's topic is compatible with a claim's `tokens` (see [`Word::kind`]). `VOTE` without
+/// Returns whether the line's topic is compatible with a claim's `tokens` (see [`Word::token`]). `VOTE` without
 /// `pre-vote` does not match a pre-vote line.
 fn topic_can_match(tokens: &[&str], event: Option<&Event>, text: &str) -> bool {
     let Some(topic) = event.map(|event| event.fact.topic()) else { return true };
@@ -289,10 +289,10 @@ fn matcher<'a>(event: Option<&'a Event>, text: &'a str, entries: &'a Entries) ->
             found
         };
         let is_term_column = in_columns;
-        in_columns &= word.kind() == "node_1";
+        in_columns &= word.token() == "node_1";
         match (word, event) {
             (Word::Entry(id), Some(event)) => entries.is_about(event, *id),
-            (Word::Text(_), Some(event)) => entries.has(event, entry_set),
+            (Word::Text(_), Some(event)) => entries.event_matches(event, entry_set),
             // A term at the start or after the node matches the TERM column. A later one matches the line's message.
             (Word::Term(term), Some(event)) if is_term_column => event.term == *term,
             (Word::Entry(id), None) => consume(&id.to_string()),
@@ -343,11 +343,11 @@ impl Word {
 
     /// Returns the entries that contain this string. The result is empty for any other kind of word.
     fn matching_entries<'a>(&self, entries: &'a Entries) -> Sought<'a> {
-        if let Word::Text(text) = self { entries.seek(text) } else { Sought::default() }
+        if let Word::Text(text) = self { entries.query_for(text) } else { Sought::default() }
     }
 
     /// Returns the word or placeholder that represents this word in [`LINE_FORMATS`].
-    fn kind(&self) -> &str {
+    fn token(&self) -> &str {
         match self {
             Word::Entry(_) => "entry",
             Word::Text(_) => "text",
@@ -360,7 +360,7 @@ impl Word {
     }
 }
 
-/// Returns whether `format` contains `tokens` (see [`Word::kind`]) in order. Unless `values_in_order` is set, strings
+/// Returns whether `format` contains `tokens` (see [`Word::token`]) in order. Unless `values_in_order` is set, strings
 /// and entry ids may appear anywhere.
 fn matches_format(format: &str, tokens: &[&str], values_in_order: bool) -> bool {
     let mut rest = format.split(' ').peekable();

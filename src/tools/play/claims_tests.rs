@@ -83,7 +83,7 @@ fn a_claim_that_can_never_match_is_an_error() {
 #[test]
 fn every_line_format_matches_a_sample_log_line() {
     let kinds = |line: &str| -> Vec<String> {
-        words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).kind().to_string()).collect()
+        words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).token().to_string()).collect()
     };
     let lines: Vec<String> = SAMPLE.lines().map(|line| kinds(line).join(" ")).collect();
     for line_format in LINE_FORMATS {
@@ -163,6 +163,6 @@ fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
         // `Members` holds the cluster size.
         let claim = Claim::read(never, text, Members(3), None).unwrap();
         // `after` adds 10 to each index and 5 to each term, as if the story had started after entry 10@5.
-        assert_eq!(claim.after(EntryId::new(10, 5)).to_sentence(), sentence);
+        assert_eq!(claim.offset_by(EntryId::new(10, 5)).to_sentence(), sentence);
     }
 }

@@ -40,7 +40,7 @@ impl VirtualCluster {
 
     /// Records the reply to the request with this label. `entry_id` is the appended entry, if any.
     fn record_reply(&mut self, label: String, text: String, entry_id: Option<EntryId>) {
-        self.work += label.len() + text.len();
+        self.work_used += label.len() + text.len();
         self.trace.push(TraceItem::Client {
             at: self.now,
             request: label,
@@ -70,7 +70,7 @@ impl VirtualCluster {
     /// Replies to a linearizable read that the algorithm has confirmed.
     pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
-        if let Some((Request::Get { key, .. }, label)) = node.requests.confirmed(token) {
+        if let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) {
             let text = format_list(&node.store, &key);
             self.record_reply(label, text, None);
         }

@@ -8,10 +8,10 @@ use crate::types::{LOG_KEY, NodeId};
 
 impl VirtualCluster {
     /// Executes one instruction.
-    pub fn play(&mut self, instruction: &Instruction) -> Result<(), String> {
+    pub fn execute_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         // A story may do only a limited amount of work. Each message in flight counts, because `MessageLog::record`
         // scans all of them after each instruction.
-        self.charge_work(STEP_COST + self.in_flight.len())?;
+        self.spend_work_budget(STEP_COST + self.in_flight.len())?;
         match instruction {
             // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
@@ -20,8 +20,8 @@ impl VirtualCluster {
                 *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
-            // The story command `vote` sends a single vote request, and the story command `play` replaces a node with a
-            // stub.
+            // The story command `vote` sends a single vote request, and the story command `execute_instruction`
+            // replaces a node with a stub.
             Instruction::Vote(..) | Instruction::Play(..) => {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }

@@ -44,7 +44,7 @@ impl VirtualNode {
             verified_snapshot: None,
             needs_new_snapshot: false,
             chunk_results: Vec::new(),
-            holds_chunk_results: false,
+            delays_chunk_results: false,
             pending_sync: None,
             slow_disk: false,
             inbox: Vec::new(),
@@ -131,7 +131,7 @@ impl VirtualCluster {
         let snapshot = Snapshot::new(&node.store, last, checksum)?;
         let meta = snapshot.meta;
         node.snapshot = Some(snapshot);
-        self.charge_work(meta.bytes as usize)?;
+        self.spend_work_budget(meta.bytes as usize)?;
         self.handle_inputs(id, vec![Input::SnapshotMade { meta }])
     }
 

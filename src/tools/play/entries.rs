@@ -33,7 +33,7 @@ struct RequestedWrite {
     id: Option<EntryId>,
 }
 
-/// A query for the entries that contain a given string. [`Entries::seek`] builds it.
+/// A query for the entries that contain a given string. [`Entries::query_for`] builds it.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
     /// The texts of the matching entries, except those that are abbreviated in the log output.
@@ -79,7 +79,7 @@ impl Entries {
     }
 
     /// Returns a query for the entries that contain `string`.
-    pub fn seek(&self, string: &str) -> Sought<'_> {
+    pub fn query_for(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
         for write in self.writes.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
             // `Text` is an appended string, and `Words` is another command, such as a put.
@@ -93,7 +93,7 @@ impl Entries {
     }
 
     /// Returns whether `event` covers one of the entries in `query`.
-    pub fn has(&self, event: &Event, query: &Sought) -> bool {
+    pub fn event_matches(&self, event: &Event, query: &Sought) -> bool {
         if let Fact::Append { span, .. } | Fact::Commit { span } = &event.fact
             && let Span { first, last, closing: text @ (EntryText::Text(_) | EntryText::Words(_)), .. } = span
             && first == last

@@ -1,6 +1,6 @@
 //! Starts, connects, crashes and restarts simulated nodes.
 //!
-//! A *story* is a script that a user writes. It runs the cluster in `automatic` mode: connections open and close by
+//! A *story* is a script that a user writes. It runs the cluster in `story_mode`: connections open and close by
 //! themselves, and faults are logged. Most tests leave this mode off. A *hello* is the handshake on a connection. It
 //! includes the id of the sender's disk, so that peers notice when a node has lost its data.
 
@@ -30,7 +30,7 @@ impl VirtualCluster {
         // Send one entry per message, as in the paper's figures.
         let window = Window { entries: 1, ..Window::default() };
         let mut cluster = VirtualCluster {
-            automatic: true,
+            story_mode: true,
             now: START_TIME,
             step_duration: STEP_DURATION,
             bug,
@@ -47,7 +47,7 @@ impl VirtualCluster {
         for id in (1..=size).map(NodeId) {
             let election_timeout = (Duration::from_secs(6), Duration::from_secs(10));
             let heartbeat_interval = Duration::from_secs(2);
-            let (disk, settings) = if self.automatic {
+            let (disk, settings) = if self.story_mode {
                 let settings = StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults: true };
                 (Random::from_seed(self.disk_seed << 8 | id.0).next_u64(), settings)
             } else {
@@ -121,12 +121,12 @@ impl VirtualCluster {
     }
 
     /// Returns the uncut links, as `(from, to)`, between `id` and other running nodes. Empty unless the cluster is in
-    /// `automatic` mode.
+    /// `story_mode`.
     fn live_links(&self, id: NodeId) -> Vec<Direction> {
         let is_running = |node| self.raft(node).is_some();
         let is_usable = |link: &Direction| is_running(link.0) && is_running(link.1) && !self.cuts.contains(link);
         let links = self.members().links().into_iter().filter(|link| link.0 == id || link.1 == id);
-        links.filter(|link| self.automatic && is_usable(link)).collect()
+        links.filter(|link| self.story_mode && is_usable(link)).collect()
     }
 
     /// Exchanges hellos, which carry the disk ids, between `id` and each reachable peer.
@@ -165,9 +165,9 @@ impl VirtualCluster {
         self.handle_inputs(link.0, vec![input])
     }
 
-    /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `automatic` mode.
+    /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `story_mode`.
     pub fn log_fault(&mut self, id: NodeId, fault: &Fault) {
-        if let Some(raft) = self.raft(id).filter(|_| self.automatic) {
+        if let Some(raft) = self.raft(id).filter(|_| self.story_mode) {
             let fact = Fact::Fault { text: format!("{fault}: {}", fault.meaning()) };
             let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), fact };
             self.log(event);

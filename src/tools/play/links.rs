@@ -1,6 +1,6 @@
 //! The simulated network: sends, delivers, drops and duplicates messages, and cuts and heals links.
 //!
-//! A [`Direction`] is a one-way link, as `(from, to)`. A *story* (a user's script) runs in `automatic` mode, where
+//! A [`Direction`] is a one-way link, as `(from, to)`. A *story* (a user's script) runs in `story_mode`, where
 //! cutting a link loses its messages. Most tests leave that mode off, so the messages stay in flight.
 
 use super::members::Direction;
@@ -21,13 +21,13 @@ impl VirtualCluster {
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, message: &Message) {
-        if self.automatic && !self.is_open((from, to)) {
+        if self.story_mode && !self.is_open((from, to)) {
             return;
         }
         let mut line = String::new();
         peer::encode(message, &mut line);
         // Sent bytes count towards the story's work budget.
-        self.work += line.len();
+        self.work_used += line.len();
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
         let (hello, id) = (self.hello(from), self.next_id());
         self.in_flight.push(Envelope { id, link: (from, to), hello, line });
@@ -72,17 +72,17 @@ impl VirtualCluster {
             self.in_flight.iter().filter(|envelope| selected.contains(&envelope.id)).cloned().collect();
         for original in originals {
             let id = self.next_id();
-            self.work += original.line.len();
+            self.work_used += original.line.len();
             self.in_flight.push(Envelope { id, ..original });
         }
         // Adds no further cost, but fails if the copies exceed the work budget or the limit on messages in flight.
-        self.charge_work(0)
+        self.spend_work_budget(0)
     }
 
-    /// Blocks `links`. In `automatic` mode, this also drops the messages in flight on them.
+    /// Blocks `links`. In `story_mode`, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
         let is_cut = |envelope: &Envelope| links.contains(&envelope.link);
-        self.in_flight.retain(|envelope| !self.automatic || !is_cut(envelope));
+        self.in_flight.retain(|envelope| !self.story_mode || !is_cut(envelope));
         for (id, fault) in self.cuts.cut(links) {
             self.log_fault(id, &fault);
         }

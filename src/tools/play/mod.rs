@@ -16,7 +16,7 @@
 //!      see 1: LEADER STATE",
 //! );
 //! assert_eq!(run.wrong, None); // Every line was parsed and executed.
-//! assert_eq!(run.broken(), Vec::<String>::new()); // No claim failed.
+//! assert_eq!(run.failed_claims(), Vec::<String>::new()); // No claim failed.
 //! ```
 //!
 //! The modules `instruction`, `members` and `claims` parse a story into [`Instruction`]s, and `commands` executes them
@@ -53,6 +53,7 @@ use std::time::Duration;
 
 pub use claims::{Claim, Finding, fixed_words};
 pub use entries::Entries;
+pub(crate) use entries::Sought;
 pub use goal::Score;
 pub use help::{COMMANDS, CommandHelp, NEVER, Support};
 pub use instruction::{Instruction, Manner};
@@ -203,7 +204,7 @@ pub fn story(text: &str) -> PlayedStory {
             Instruction::Claim(claim) => {
                 // A claim skips most lines quickly, because they are about another kind of event. Charge only an eighth
                 // of the full cost to the story's work budget.
-                cluster.work += claim.cost() * run.lines.len() / 8;
+                cluster.work_used += claim.cost() * run.lines.len() / 8;
                 run.check_claim(claim, &line, &entries)
             }
             Instruction::Goal(min_moves, claim) => {
@@ -220,7 +221,7 @@ pub fn story(text: &str) -> PlayedStory {
         if let Instruction::Write(node, command) = &line.says {
             entries.record_write(*node, command, line.says.strings());
         }
-        if let Err(reason) = cluster.play(&line.says) {
+        if let Err(reason) = cluster.execute_instruction(&line.says) {
             run.wrong = Some(line.error_message(&reason));
             break;
         }
@@ -243,7 +244,7 @@ pub fn story(text: &str) -> PlayedStory {
     }
     run.messages = messages.messages;
     let move_counts: Vec<usize> = run.lines.iter().map(|line| line.moves).chain([moves]).collect();
-    let holds = |claim: &Claim, lines| matches!(claim.judge(run.claimable_lines(lines), &entries), Finding::Holds(_));
+    let holds = |claim: &Claim, lines| matches!(claim.check(run.claimable_lines(lines), &entries), Finding::Holds(_));
     run.score = Score::of(&goals, setup_moves, &move_counts, holds);
     run
 }
@@ -265,7 +266,7 @@ impl PlayedStory {
     }
 
     fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> Said {
-        let finding = claim.judge(self.claimable_lines(0..self.lines.len()), entries);
+        let finding = claim.check(self.claimable_lines(0..self.lines.len()), entries);
         let why = finding.why(|index| &self.lines[index].text).map(|reason| line.error_message(&reason));
         Said::Claim { words: line.words.clone(), finding, why }
     }

@@ -39,16 +39,16 @@ impl VirtualCluster {
         };
         let ready = raft.step(now, std::mem::take(&mut node.inbox));
         self.now = now;
-        self.charge_work(STEP_COST)?;
+        self.spend_work_budget(STEP_COST)?;
         self.handle_ready(id, ready)
     }
 
     /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. Only stories have
     /// these limits.
-    pub fn charge_work(&mut self, work: usize) -> Result<(), String> {
-        self.work += work;
-        match self.automatic {
-            true if self.work > MAX_WORK => {
+    pub fn spend_work_budget(&mut self, work: usize) -> Result<(), String> {
+        self.work_used += work;
+        match self.story_mode {
+            true if self.work_used > MAX_WORK => {
                 Err("the story is too long: its nodes send and log too much, or its claims search too many lines"
                     .to_string())
             }
@@ -80,7 +80,7 @@ impl VirtualCluster {
         }
         unsynced.after_sync().into_iter().try_for_each(|effect| self.execute(id, effect))?;
         let node = self.node(id);
-        if !node.holds_chunk_results {
+        if !node.delays_chunk_results {
             node.inbox.append(&mut node.chunk_results);
         }
         if std::mem::take(&mut node.needs_new_snapshot) {
@@ -122,7 +122,7 @@ impl VirtualCluster {
 
     pub fn log(&mut self, event: Event) {
         let line = event.to_string();
-        self.work += line.len();
+        self.work_used += line.len();
         self.trace.push(TraceItem::Logged(event, line));
     }
 

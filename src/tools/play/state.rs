@@ -93,7 +93,7 @@ pub struct VirtualNode {
     /// Results of the snapshot thread that have not been passed to the algorithm yet.
     pub chunk_results: Vec<Input>,
     /// If set, `chunk_results` are held back until a test releases them.
-    pub holds_chunk_results: bool,
+    pub delays_chunk_results: bool,
     /// Records that a slow disk has not synced yet, with the effects that depend on them. See `finish_sync`.
     pub pending_sync: Option<Unsynced>,
     /// If set, each sync stays pending until a test completes it.
@@ -113,11 +113,11 @@ pub struct VirtualCluster {
     pub step_duration: Duration,
     /// If set, connections open and close automatically, faults are logged, and limits are enforced. It is set for all
     /// stories. Most tests leave it off, and control the connections with explicit commands.
-    pub automatic: bool,
+    pub story_mode: bool,
     /// The deliberate bug that all nodes have, if any.
     pub bug: Option<Bug>,
-    /// In `automatic` mode, the seed for the random ids that identify the nodes' disks. It must differ between stories,
-    /// because `client verify` treats log lines with the same disk ids as one run.
+    /// In `story_mode` mode, the seed for the random ids that identify the nodes' disks. It must differ between
+    /// stories, because `client verify` treats log lines with the same disk ids as one run.
     pub disk_seed: u64,
     /// The size limits for replicating and applying entries.
     pub window: Window,
@@ -128,7 +128,7 @@ pub struct VirtualCluster {
     /// The id of the next message.
     pub next_id: u64,
     /// The simulation's cost so far. `node_loop` defines the unit and the limit.
-    pub work: usize,
+    pub work_used: usize,
     /// The events since the caller last drained this list.
     pub trace: Vec<TraceItem>,
 }

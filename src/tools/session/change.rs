@@ -25,7 +25,7 @@ impl Change {
     }
 
     /// Appends the change to `out`, formatted as in the nodes' log output: `"SET 5"` or `put "a" "cat" "dog"`.
-    pub fn push(&self, out: &mut String) {
+    pub fn format_into(&self, out: &mut String) {
         match self {
             Change::Append(text) => push_quoted(out, text),
             Change::Write(write) => {

@@ -76,7 +76,7 @@ impl Changes {
     /// it are resent, because the earlier process may have missed their replies. Also returns the number of changes
     /// that the caller must skip.
     #[doc(hidden)]
-    pub fn resume_before(Session { client, seq: expected }: Session) -> (Changes, u64) {
+    pub fn resume_with_replay(Session { client, seq: expected }: Session) -> (Changes, u64) {
         let skipped = expected.saturating_sub(1 + WINDOW as u64);
         let maybe_sent_below = expected.saturating_add(WINDOW as u64);
         (Changes { maybe_sent_below, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)

@@ -315,7 +315,7 @@ impl<C> Endpoints<C> {
     }
 
     /// Returns the endpoint of `node`. If that is unknown, returns all endpoints at which no node has replied yet.
-    pub fn candidates_for(&self, node: NodeId) -> Vec<&Endpoint<C>> {
+    pub fn possible_endpoints(&self, node: NodeId) -> Vec<&Endpoint<C>> {
         let by_id = self.all.iter().find(|endpoint| endpoint.node == Some(node));
         let by_order =
             self.all[..self.listed_count].get(node.0 as usize - 1).filter(|endpoint| endpoint.node.is_none());

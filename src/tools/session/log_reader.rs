@@ -25,7 +25,7 @@ pub struct LogReader {
 }
 
 /// The result of one request.
-pub enum Read {
+pub enum ReadOutcome {
     /// The next strings, if there are any.
     Page(Page),
     /// The node's local copy ends before this entry, the last one returned. The node may merely be lagging.
@@ -39,27 +39,31 @@ impl LogReader {
         LogReader { from, local, last: None, next: None, request: None }
     }
 
-    fn accept_page(&mut self, mut page: Page) -> Read {
-        let Answer::End { next, commit } = page.end else { return Read::Page(page) };
+    fn accept_page(&mut self, mut page: Page) -> ReadOutcome {
+        let Answer::End { next, commit } = page.end else { return ReadOutcome::Page(page) };
         if let Some((id, text)) = self.last.clone().filter(|_| self.next.is_none()) {
             // The page starts with the reread entry, which may have several strings. Remove them, and compare the last
             // one with the last string returned.
             let is_repeat = |item: &Answer| matches!(item, Answer::Entry { id: other, .. } if other.index == id.index);
             let repeat_count = page.items.partition_point(is_repeat);
             if page.items.drain(..repeat_count).next_back() != Some(Answer::Entry { id, text }) {
-                return if self.local && commit < id.index { Read::Behind(id) } else { Read::Replaced(id) };
+                return if self.local && commit < id.index {
+                    ReadOutcome::Behind(id)
+                } else {
+                    ReadOutcome::Replaced(id)
+                };
             }
         }
         if let Some(Answer::Entry { id, text }) = page.items.last() {
             self.last = Some((*id, text.clone()));
         }
         self.next = Some(next);
-        Read::Page(page)
+        ReadOutcome::Page(page)
     }
 }
 
 impl Exchange for LogReader {
-    type Outcome = Read;
+    type Outcome = ReadOutcome;
 
     fn reconnected(&mut self) {
         (self.next, self.request) = (None, None);
@@ -72,7 +76,7 @@ impl Exchange for LogReader {
     }
 
     /// Handles one line of the reply.
-    fn heard(&mut self, answer: Answer) -> Heard<Read> {
+    fn heard(&mut self, answer: Answer) -> Heard<ReadOutcome> {
         let Some(request) = &mut self.request else { return Heard::Unexpected(answer) };
         request.heard(answer).and_then(|page| {
             self.request = None;

@@ -99,7 +99,7 @@ impl NoAnswer {
     }
 
     /// Prefixes the message with `address`.
-    pub fn at(self, address: &str) -> NoAnswer {
+    pub fn prepend_address(self, address: &str) -> NoAnswer {
         NoAnswer { words: format!("{address}: {}", self.words), ..self }
     }
 

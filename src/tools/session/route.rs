@@ -199,7 +199,7 @@ impl<C> Route<C> {
         match &mut self.link {
             Some(link) => {
                 let requests = exchange.unsent();
-                link.is_read = requests.last().map_or(link.is_read, Request::is_read);
+                link.is_read = requests.last().map_or(link.is_read, Request::is_linearizable_read);
                 Step::Exchange { connection: &mut link.connection, requests, limit: wake_at - now }
             }
             None if now < selection_deadline => Step::Wait(wake_at.min(selection_deadline) - now),
@@ -218,7 +218,7 @@ impl<C> Route<C> {
     }
 
     /// Handles the result of a probe (`Probed` on success), and disconnects if the connected node will not reply.
-    pub fn probed(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
+    pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         // Record the result, but do not act on it if the connected node has just sent data.
         let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
         let Some(index) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
@@ -271,7 +271,7 @@ impl<C> Route<C> {
 
     /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
-    pub fn receiving(&mut self, now: Duration) {
+    pub fn on_data(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
             self.peak_probes = self.peak_probes.max(std::mem::take(&mut link.healthy_probes));
             if std::mem::replace(&mut link.is_receiving, true) {
@@ -289,7 +289,7 @@ impl<C> Route<C> {
         answer: Answer,
         exchange: &mut E,
     ) -> Result<Option<E::Outcome>, String> {
-        self.receiving(now);
+        self.on_data(now);
         if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
             self.endpoints.all[link.endpoint].not_ready = Some((now, reason.to_owned()));
         }

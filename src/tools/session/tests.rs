@@ -74,7 +74,9 @@ impl Client {
         loop {
             let timed_out: Vec<_> =
                 self.hung_probes.extract_if(.., |(since, probe)| *since + probe.timeout() <= self.now).collect();
-            timed_out.iter().for_each(|(_, probe)| self.route.probed(self.now, probe, Err(Why::Silent.into())));
+            timed_out
+                .iter()
+                .for_each(|(_, probe)| self.route.on_probe_result(self.now, probe, Err(Why::Silent.into())));
             let waited = (self.now - started_at).as_millis();
             match self.route.next(self.now, &mut self.operation) {
                 Step::Probe(probe) => self.probe(probe),
@@ -96,7 +98,7 @@ impl Client {
             Node::Frozen => return self.hung_probes.push((self.now, probe)),
             Node::Down => Err(Why::Refused.into()),
         };
-        self.route.probed(self.now, &probe, result);
+        self.route.on_probe_result(self.now, &probe, result);
     }
 
     fn receive(&mut self, line: &str) -> Result<(), String> {
@@ -166,7 +168,7 @@ fn the_probe_timeout_is_twice_the_duration_of_the_previous_probe() {
         client.now += Duration::from_millis(200);
         let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) else { panic!("{limits:?}") };
         client.now += Duration::from_secs(seconds);
-        client.route.probed(client.now, &probe, Err(Why::NoSuchName.into()));
+        client.route.on_probe_result(client.now, &probe, Err(Why::NoSuchName.into()));
         limits.push(probe.timeout().as_secs());
     }
     assert_eq!(limits, [3, 6, 12, 10, 3]);
@@ -250,7 +252,7 @@ fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), read(true), nodes);
     client.route.retries = false;
     assert_eq!(client.run_until_sent(), (None, 0));
-    assert_eq!(client.route.endpoints().candidates_for(NodeId(2))[0].address, "a:3");
+    assert_eq!(client.route.endpoints().possible_endpoints(NodeId(2))[0].address, "a:3");
 }
 
 #[test]

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cross_checks::{CrossChecks, DiskKey, PeerDisk, SoleDisks, TermChange};
+use super::cross_checks::{CrossChecks, DiskKey, OnlyDiskByNode, PeerDisk, TermChange};
 use super::leader::{ConnectedPeers, LeaderState};
 use super::property::{Property, SharedEvent, Violation};
 use super::roles;
@@ -30,7 +30,7 @@ struct ProcessState {
     has_gap: bool,
     /// Whether the audit has seen every line that the node has printed in its current term while using this disk. If
     /// so, the absence of a line proves that the action did not happen.
-    is_term_complete: bool,
+    has_all_term_lines: bool,
     /// The last entry of the replicated log.
     log_end: Option<EntryId>,
     snapshot_index: Option<Index>,
@@ -68,7 +68,7 @@ impl ProcessState {
             start_line: None,
             last_line: line.clone(),
             has_gap: true,
-            is_term_complete: false,
+            has_all_term_lines: false,
             log_end: None,
             snapshot_index: None,
             commit_index: None,
@@ -119,7 +119,7 @@ impl Audit {
     }
 
     /// Returns how many times `property` was checked.
-    pub fn check_count(&self, property: Property) -> u64 {
+    pub fn times_checked(&self, property: Property) -> u64 {
         self.check_counts.get(&property).copied().unwrap_or(0)
     }
 
@@ -158,12 +158,12 @@ impl Audit {
         let restart_violations =
             by_disk.values().flat_map(|runs| runs.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
         // Map each node to its only disk, or to `None` if it has had several.
-        let mut sole_disks = SoleDisks::new();
+        let mut only_disks = OnlyDiskByNode::new();
         for (disk, processes) in &by_disk {
-            sole_disks.entry(processes[0].last_line.node).and_modify(|sole| *sole = None).or_insert(Some(*disk));
+            only_disks.entry(processes[0].last_line.node).and_modify(|sole| *sole = None).or_insert(Some(*disk));
         }
         restart_violations
-            .chain(self.cross_checks.finish(&self.terms, &sole_disks))
+            .chain(self.cross_checks.finish(&self.terms, &only_disks))
             .chain(self.terms.finish())
             .collect()
     }
@@ -190,7 +190,7 @@ impl Audit {
             let mut process = ProcessState {
                 start_line: Some(line.clone()),
                 has_gap: false,
-                is_term_complete: new_disk,
+                has_all_term_lines: new_disk,
                 log_end: Some(last),
                 snapshot_index: Some(snapshot.index),
                 ..ProcessState::new(disk, line)
@@ -209,14 +209,14 @@ impl Audit {
         if line.term > prev_line.term {
             if !has_gap {
                 let term_change = TermChange {
-                    is_term_complete: process.is_term_complete,
+                    has_all_term_lines: process.has_all_term_lines,
                     new_term: line.term,
                     log_end: process.log_end,
                     line: prev_line.clone(),
                 };
                 self.cross_checks.record_term_change(process.disk, term_change);
             }
-            process.is_term_complete = !has_gap;
+            process.has_all_term_lines = !has_gap;
             process.voters.clear();
         }
         if line.term > prev_line.term || line.role != Role::Leader {
@@ -250,7 +250,7 @@ impl Audit {
             } => self.cross_checks.record_vote(line, process.disk, *to, None, None),
             Fact::Received { pre: false, from, .. } => {
                 process.voters.insert(*from);
-                self.cross_checks.record_vote_claim(line, *from, process.disk_of(*from)?);
+                self.cross_checks.record_received_vote(line, *from, process.disk_of(*from)?);
                 None
             }
             _ => None,
@@ -269,7 +269,7 @@ impl Audit {
         if let Some(leader_state) = &mut process.leader_state {
             match &line.fact {
                 Fact::Replicated { last, on: peer, .. } => {
-                    disk.into_iter().for_each(|disk| self.cross_checks.record_replica_claim(line, *peer, disk, *last));
+                    disk.into_iter().for_each(|disk| self.cross_checks.record_received_ack(line, *peer, disk, *last));
                 }
                 Fact::Commit { .. } => self.count_check(Property::CommitByMajority),
                 _ => {}
@@ -278,11 +278,11 @@ impl Audit {
         }
         let Fact::State { why: cause, .. } = &line.fact else {
             let reason = format!("{} leads t{}, but no line shows its election", line.node, line.term);
-            return process.is_term_complete.then(|| violation(Property::ElectedByMajority, line, reason));
+            return process.has_all_term_lines.then(|| violation(Property::ElectedByMajority, line, reason));
         };
         self.count_check(Property::ElectedByMajority);
         process.leader_state = Some(LeaderState::new(line, &process.connected));
-        let logged_votes = process.is_term_complete.then_some(process.voters.len());
+        let logged_votes = process.has_all_term_lines.then_some(process.voters.len());
         let votes = logged_votes.or(cause.votes().map(|(votes, _)| votes))?;
         let reason = format!(
             "{} leads t{}, but its lines show {votes} of {size} votes (pre-votes do not count)",
@@ -355,7 +355,7 @@ impl Audit {
                 reason,
             ));
         }
-        if span.first.term == end.term { None } else { self.terms.record_start(line, span.first, end) }
+        if span.first.term == end.term { None } else { self.terms.record_term_start(line, span.first, end) }
     }
 
     /// Checks that the node may remove the entries from `first` to `last`.

@@ -38,7 +38,7 @@ struct Vote {
 #[derive(Debug)]
 pub struct TermChange {
     /// Whether no line of the old term is missing.
-    pub is_term_complete: bool,
+    pub has_all_term_lines: bool,
     pub new_term: Term,
     /// The last entry at the end of the old term.
     pub log_end: Option<EntryId>,
@@ -64,13 +64,13 @@ struct Claim {
 }
 
 /// Maps each node to its only disk, or to `None` if it has had several.
-pub type SoleDisks = BTreeMap<NodeId, Option<DiskKey>>;
+pub type OnlyDiskByNode = BTreeMap<NodeId, Option<DiskKey>>;
 
 impl Claim {
-    fn disk(&self, sole_disks: &SoleDisks) -> Option<DiskKey> {
+    fn disk(&self, only_disks: &OnlyDiskByNode) -> Option<DiskKey> {
         match self.disk {
             PeerDisk::Named(disk) => Some(DiskKey::Named(disk)),
-            PeerDisk::Unspecified => sole_disks.get(&self.peer).copied().flatten(),
+            PeerDisk::Unspecified => only_disks.get(&self.peer).copied().flatten(),
         }
     }
 }
@@ -137,11 +137,11 @@ impl CrossChecks {
         is_older.then(|| contradiction(&candidacy.line, Property::UpToDateVote, &vote.line, reason))
     }
 
-    pub fn record_vote_claim(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk) {
+    pub fn record_received_vote(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk) {
         self.vote_claims.push(Claim { peer, disk, line: line.clone() });
     }
 
-    pub fn record_replica_claim(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk, last: EntryId) {
+    pub fn record_received_ack(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk, last: EntryId) {
         self.replica_claims.insert((line.term, peer, disk), (last, Claim { peer, disk, line: line.clone() }));
     }
 
@@ -156,14 +156,14 @@ impl CrossChecks {
     }
 
     /// Returns the violations that can only be detected once all lines have been observed.
-    pub fn finish(&self, terms: &Terms, sole_disks: &SoleDisks) -> Vec<Violation> {
+    pub fn finish(&self, terms: &Terms, only_disks: &OnlyDiskByNode) -> Vec<Violation> {
         let stale_log_violations = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
         let vote_violations =
-            self.vote_claims.iter().filter_map(|claim| self.check_vote_claim(claim.disk(sole_disks)?, claim));
+            self.vote_claims.iter().filter_map(|claim| self.check_vote_claim(claim.disk(only_disks)?, claim));
         let replica_violations = self
             .replica_claims
             .values()
-            .filter_map(|(last, claim)| self.check_replica_claim(terms, claim.disk(sole_disks)?, claim, *last));
+            .filter_map(|(last, claim)| self.check_replica_claim(terms, claim.disk(only_disks)?, claim, *last));
         stale_log_violations.chain(vote_violations).chain(replica_violations).collect()
     }
 
@@ -177,7 +177,7 @@ impl CrossChecks {
             return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, reason));
         }
         let change =
-            self.term_change(disk, term).filter(|change| change.is_term_complete || change.line.term < term)?;
+            self.term_change(disk, term).filter(|change| change.has_all_term_lines || change.line.term < term)?;
         let reason = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
         Some(contradiction(&change.line, Property::ElectedByMajority, line, reason))
     }

@@ -59,7 +59,7 @@ impl Terms {
     }
 
     /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that all logs agree.
-    pub fn record_start(&mut self, line: &SharedEvent, first: EntryId, prev: EntryId) -> Option<Violation> {
+    pub fn record_term_start(&mut self, line: &SharedEvent, first: EntryId, prev: EntryId) -> Option<Violation> {
         let new_start = || TermStart { first: first.index, prev, line: line.clone() };
         let start = self.starts.entry(first.term).or_insert_with(new_start);
         if (start.first, start.prev) != (first.index, prev) {

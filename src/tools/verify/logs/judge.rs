@@ -118,7 +118,7 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     for (property, audit) in
         Property::ALL.into_iter().flat_map(|property| audits.values().map(move |audit| (property, audit)))
     {
-        *findings.check_counts.entry(property).or_default() += audit.check_count(property);
+        *findings.check_counts.entry(property).or_default() += audit.times_checked(property);
     }
     findings
 }

@@ -84,7 +84,7 @@ impl LiveJudge {
     fn advance_process(&mut self, mark: MarkInfo, event: &Event) -> bool {
         let node = event.node;
         if let Some(RunningProcess { run_id, is_confirmed, .. }) = self.running.get(&node)
-            && *run_id != mark.life
+            && *run_id != mark.run_id
         {
             if !is_confirmed {
                 return false;
@@ -95,9 +95,9 @@ impl LiveJudge {
         let is_new = !self.running.contains_key(&node);
         let running = self.running.entry(node).or_insert_with(|| {
             let index = self.clusters.add_process();
-            RunningProcess { run_id: mark.life, index, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
+            RunningProcess { run_id: mark.run_id, index, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
         });
-        if mark.number <= running.last_seq || self.exited.contains(&(node, mark.life)) {
+        if mark.number <= running.last_seq || self.exited.contains(&(node, mark.run_id)) {
             return false;
         }
         for audit in [&mut self.audit, &mut self.next_audit] {
@@ -120,7 +120,7 @@ impl LiveJudge {
         if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
             return None;
         }
-        let verdict = |property| match self.audit.check_count(property) {
+        let verdict = |property| match self.audit.times_checked(property) {
             0 => Verdict::NotSeen,
             count => Verdict::Holds(count),
         };
@@ -131,7 +131,7 @@ impl LiveJudge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::cases;
+    use crate::effort::case_count;
     use crate::text::random::Random;
     use crate::tools::verify::logs::strip::strip;
     use crate::tools::verify::logs::{LogReader, judge};
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn live_verdict_matches_full_check() {
         let (mut conclusive_runs, mut correct_runs) = (0, 0);
-        for seed in 0..cases(60) {
+        for seed in 0..case_count(60) {
             let random = &mut Random::from_seed(seed);
             let is_correct = random.below(2) == 0;
             let logs = if is_correct { &CORRECT_LOGS[..] } else { &FAULTY_LOGS };

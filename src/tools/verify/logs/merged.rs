@@ -99,7 +99,7 @@ impl Logs {
     }
 
     /// Formats `place` like `node_1.log:12`.
-    pub fn place(&self, place: FilePlace) -> String {
+    pub fn format_place(&self, place: FilePlace) -> String {
         format!("{}:{}", self.files.get(place.file).map_or("?", String::as_str), place.line)
     }
 }

@@ -32,7 +32,7 @@ pub struct ParsedLine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
     /// The run id of the process that printed the line. A `Life` is one run, from startup to exit.
-    pub life: Life,
+    pub run_id: Life,
     /// The line's sequence number in that process, starting at 1.
     pub number: u64,
     /// Whether this is the intact first line of a process.
@@ -41,7 +41,7 @@ pub struct MarkInfo {
 
 impl MarkInfo {
     pub fn new(text: &str, mark: Mark) -> MarkInfo {
-        MarkInfo { life: mark.run_id(text), number: mark.number, is_start: mark.is_start(text) }
+        MarkInfo { run_id: mark.run_id(text), number: mark.number, is_start: mark.is_start(text) }
     }
 }
 

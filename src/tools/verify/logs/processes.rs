@@ -97,7 +97,7 @@ fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
     let mut by_process: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (index, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
-            by_process.entry((item.node, mark.life)).or_default().push((mark, index));
+            by_process.entry((item.node, mark.run_id)).or_default().push((mark, index));
         }
     }
     let mut processes: Vec<Vec<(MarkInfo, usize)>> = by_process.into_values().collect();

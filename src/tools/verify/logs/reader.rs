@@ -128,7 +128,7 @@ impl LogReader {
     }
 
     /// Adds an already parsed line. `text` includes the mark, if there is one.
-    pub fn event(&mut self, text: &str, event: &Event) {
+    pub fn add_event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.items.len() + 1, part: 0 };
         let Some((text, mark)) = Mark::split(text) else {
             return self.push_unmarked(place, event.node, Some(event.clone()), text);

@@ -5,7 +5,7 @@
 //! valid mark.
 
 use super::*;
-use crate::effort::{takes_linear_time, work_time};
+use crate::effort::{cpu_time, takes_linear_time};
 use crate::event::mark::Marker;
 use crate::text::round_trip_tests::corrupt;
 use crate::tools::verify::property::Property;
@@ -106,9 +106,9 @@ fn memory_is_bounded_and_time_is_linear() {
         };
         lines.extend((1..count).map(line));
         let text = with_marks(&lines.iter().map(String::as_str).collect::<Vec<_>>()).join("\n");
-        let started = work_time();
+        let started = cpu_time();
         assert!(judge(&read(&[&text])).holds());
-        work_time() - started
+        cpu_time() - started
     });
 }
 
