@@ -556,7 +556,6 @@ mod tests {
                 assert!(!parses(&message[..end]), "{end} bytes");
             }
             let mut random = Random::from_seed(5);
-            // `cases` multiplies the count by the environment variable CASES, if it is set.
             for _ in 0..case_count(1_000) {
                 let mut bytes = message.to_vec();
                 for _ in 0..=random.below(3) {

@@ -1,7 +1,5 @@
 //! Test helpers for the two properties of every line format: the parser accepts everything that the encoder produces,
 //! and rejects all non-canonical spellings.
-//!
-//! `cases(n)` is the number of random test cases: `n`, times the environment variable `CASES` if it is set.
 
 use super::random::Random;
 use super::{Strings, is_hidden, quote};

@@ -121,8 +121,7 @@ pub enum Body {
     /// - `offset`: `offset`, in bytes.
     /// - `data`: `data[]`, a chunk of the snapshot's text. There is no `done`: the last chunk ends at `meta.bytes`.
     InstallSnapshot { meta: SnapshotMeta, offset: u64, data: Arc<str> },
-    /// InstallSnapshot results: the follower has accepted a chunk. Figure 13 has only the term, so all fields are
-    /// extensions.
+    /// InstallSnapshot results: the follower's progress. Figure 13 has only the term, so all fields are extensions.
     ///
     /// - `last`, `crc`: the snapshot's last entry and CRC-32, which identify it.
     /// - `through`: how many bytes of the snapshot the follower has stored so far.

@@ -198,7 +198,7 @@ pub enum ErrorCode {
     BadRequest,
     /// The node has reached its connection limit, and refuses this connection.
     TooManyConnections,
-    /// A peer's handshake (`hello`) has a different cluster size, or the line refers to a node that is not a peer.
+    /// A handshake (`hello`) has a different cluster size, or a `hello` or fault names a node that is not a peer.
     NotThisCluster,
     /// A `hello` came from a node whose data belongs to another cluster, or from a second process with the same node
     /// id.

@@ -316,7 +316,6 @@ mod tests {
 
     #[test]
     fn lines_are_independent_of_chunk_boundaries() {
-        // `cases` multiplies the count by the environment variable `CASES`.
         for seed in 0..case_count(10) {
             let mut random = Random::from_seed(seed);
             let max_len = 1 << random.below(20);

@@ -46,7 +46,7 @@ impl Claim {
             Word::Entry(id) => ("$", id.to_string()),
             Word::Text(text) => ("$", quote(text)),
             Word::Term(term) => ("t", format!("t{term}")),
-            // `kind` returns "node_1" for any node name.
+            // `token` returns "node_1" for any node name.
             Word::Other(other) => (if word.token() == "node_1" { "%" } else { other }, other.clone()),
         });
         let (pattern, values): (Vec<&str>, Vec<String>) = pairs.unzip();

@@ -162,7 +162,7 @@ fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
     ] {
         // `Members` holds the cluster size.
         let claim = Claim::read(never, text, Members(3), None).unwrap();
-        // `after` adds 10 to each index and 5 to each term, as if the story had started after entry 10@5.
+        // Add 10 to each index and 5 to each term, as if the story had started after entry 10@5.
         assert_eq!(claim.offset_by(EntryId::new(10, 5)).to_sentence(), sentence);
     }
 }

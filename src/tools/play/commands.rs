@@ -20,8 +20,7 @@ impl VirtualCluster {
                 *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
                 Ok(())
             }
-            // The story command `vote` sends a single vote request, and the story command `execute_instruction`
-            // replaces a node with a stub.
+            // The story command `vote` sends a single vote request, and `play` replaces a node with a stub.
             Instruction::Vote(..) | Instruction::Play(..) => {
                 Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
             }

@@ -88,7 +88,7 @@ impl VirtualCluster {
 
     /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
-        // A `Move` records one user action in the trace.
+        // A restart counts as a move in the user's score.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
         self.exchange_hellos(id)?;

@@ -50,7 +50,7 @@ pub struct ClientAnswer {
 /// An observable event of a run.
 #[derive(Debug)]
 pub enum TraceItem {
-    /// A user action, such as delivering a message or firing a timer. [`Score`](super::Score) counts these.
+    /// An action that [`Score`](super::Score) counts, such as a delivery or a timeout, even one during `run`.
     Move,
     /// A node logged this event, formatted as this line.
     Logged(Event, String),
@@ -116,8 +116,8 @@ pub struct VirtualCluster {
     pub story_mode: bool,
     /// The deliberate bug that all nodes have, if any.
     pub bug: Option<Bug>,
-    /// In `story_mode` mode, the seed for the random ids that identify the nodes' disks. It must differ between
-    /// stories, because `client verify` treats log lines with the same disk ids as one run.
+    /// In `story_mode`, the seed for the random ids that identify the nodes' disks. It must differ between stories,
+    /// because `client verify` treats log lines with the same disk ids as one run.
     pub disk_seed: u64,
     /// The size limits for replicating and applying entries.
     pub window: Window,

@@ -314,7 +314,8 @@ impl<C> Endpoints<C> {
         !is_known && (list_is_short || is_elsewhere)
     }
 
-    /// Returns the endpoint of `node`. If that is unknown, returns all endpoints at which no node has replied yet.
+    /// Returns the endpoint at which `node` has replied, or else the one at its position in the user's list. If that is
+    /// missing or belongs to another node, returns all endpoints at which no node has replied yet.
     pub fn possible_endpoints(&self, node: NodeId) -> Vec<&Endpoint<C>> {
         let by_id = self.all.iter().find(|endpoint| endpoint.node == Some(node));
         let by_order =

@@ -70,7 +70,7 @@ impl Exchange for Question {
         vec![self.request.clone()]
     }
 
-    /// Handles one line of the reply, and returns whether the reply is complete.
+    /// Handles one line of the reply, and returns the page once it is complete.
     fn heard(&mut self, answer: Answer) -> Heard<Page> {
         if string(&answer).is_some() {
             self.items.push(answer);
@@ -85,7 +85,7 @@ impl Exchange for Question {
     }
 
     fn may_be_committed(&self) -> bool {
-        // Of the requests that are sent this way, only `readmit` appends an entry to the log.
+        // Only `readmit` can take effect. The store always rejects the append that is sent to resume a session.
         matches!(self.request, Request::Readmit { .. }) && self.unanswered_copies > 0
     }
 }

@@ -53,7 +53,7 @@ const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
 
 /// The action that the caller must perform next.
 pub enum Step<'a, C> {
-    /// Start this probe in the background, and pass its result to [`Route::probed`].
+    /// Start this probe in the background, and pass its result to [`Route::on_probe_result`].
     Probe(Probe),
     /// Wait up to this long for a probe result.
     Wait(Duration),
