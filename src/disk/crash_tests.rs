@@ -1,7 +1,8 @@
 //! Tests of recovery from a crash at every point of log compaction, and of corruption that no crash can cause.
 //!
-//! - *Rotating* starts a new log file, and writes a snapshot to a temporary file. The snapshot's last entry is the
-//!   *base*. The log file begins with the *opening batch*: a base record, the vote, the identity and any later entries.
+//! - *Rotating* starts a new log file, and returns a job that writes a snapshot to a temporary file. The snapshot's
+//!   last entry is the *base*. The log file's header is followed by the *opening batch*: a base record, the vote, the
+//!   identity and any later entries.
 //! - *Publishing* gives the snapshot its final name, and deletes the older files.
 //! - *Installing* replaces the log with a snapshot from the leader.
 //!
@@ -93,7 +94,6 @@ fn assert_opens(files: &Files, history: &History, base: u64, crash_point: &str) 
     assert_eq!((reopened.notes, reopened.wal.log_bytes()), (vec![], bytes), "{crash_point}");
     // Rotate, publish and reopen once more.
     let mut wal = reopened.wal;
-    // `make` writes the snapshot to its temporary file.
     let pending = history.rotate(&mut wal, next).unwrap().write_temp_file().unwrap();
     wal.publish(pending).unwrap().unwrap();
     drop(wal);

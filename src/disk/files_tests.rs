@@ -69,7 +69,7 @@ impl History {
         records
     }
 
-    /// Rotates the log, with the entry at `index` as the new base. Returns the job whose `make` writes the snapshot.
+    /// Rotates the log, with the entry at `index` as the new base. Returns the job that writes the snapshot.
     pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
         wal.rotate(&self.opening_records(index), self.store(index))
     }

@@ -69,7 +69,7 @@ fn is_readable(record: &Record) -> bool {
         Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_node),
         Record::Truncate { from } => in_range(*from),
         Record::Identity(identity) => {
-            // `since` is the id of the entry that readmitted the node with this disk.
+            // `since` is the id of the entry that readmitted the node with this disk, or zero.
             let disk_ok = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
             identity.disks.iter().all(|(node, disk)| is_node(node) && disk_ok(disk))
         }

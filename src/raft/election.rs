@@ -118,7 +118,7 @@ impl Raft {
         self.report(Fact::VotedForItself { votes: 1, size: self.config.size });
         // "Reset election timer."
         self.reset_election_timer();
-        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id (see `request_votes`).
+        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id, if it was readmitted.
         self.request_votes(term + 1, |last, disk| Body::RequestVote { last, voter: disk });
         // In a cluster of one node, its own vote is a majority.
         self.become_leader_if_elected();
@@ -187,8 +187,8 @@ impl Raft {
         // Extensions (`pre_vote.rs`, `divergence.rs`).
         self.arm_check_quorum(self.config.election_timeout.0);
         self.clear_divergence();
-        // The leader's first entry is a no-op, sent with the first heartbeat. Committing that entry also commits all
-        // earlier ones (§5.4.2, §8).
+        // The leader's first entry is a no-op. Committing it also commits all earlier entries (§5.4.2, §8), so the
+        // first heartbeat carries it, and is not empty.
         // Extension (`trust.rs`): the entry instead registers the nodes' disk ids, if any are not in the log yet.
         let command = self.disks_to_register().unwrap_or(Command::Noop);
         self.append_internal_entry(command, Source::OpensTerm);

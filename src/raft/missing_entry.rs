@@ -65,7 +65,8 @@ impl Raft {
         //
         // The second test is needed if this node's log ends with entries that a later leader has overwritten. Such a
         // log can look more up-to-date than the missing entry. The test is safe: to commit the missing entry, that
-        // leader had to replicate an entry from its own term (§5.4.2), so a majority is more up-to-date than this node.
+        // leader had to replicate an entry from its own term (§5.4.2). A majority has both entries, and is therefore
+        // more up-to-date than this node.
         if last < missing.id || last <= self.log.last() {
             missing.peers_lacking_it.insert(from);
         } else {

@@ -87,7 +87,7 @@ pub enum Refusal {
     /// The outcome is unknown: this node lost leadership before the entry `id` was committed. It may be committed
     /// later.
     Unknown { id: EntryId },
-    /// A `Readmit` request is unnecessary: the cluster already trusts the node, or the node has not connected.
+    /// A `Readmit` request has no effect: the cluster already trusts the node, or the node has not connected.
     NotRefused { node: NodeId },
     /// The node cannot be readmitted, for the reason in `why`.
     CannotReadmit { why: String },

@@ -89,7 +89,7 @@ impl Raft {
         }
         for entry in self.log.range(first, last) {
             let token = match &mut self.state {
-                // `weight` is the entry's size in bytes.
+                // `weight` is the entry's approximate size in memory.
                 State::Leader(leader) => leader.take_pending_write(entry.id.index, entry.command.weight()),
                 _ => None,
             };

@@ -169,7 +169,7 @@ impl<C> Requests<C> {
                 let text = format!("{reason}; the request was rejected, try again later");
                 (format!("refused: {reason}"), Answer::error(ErrorCode::Busy, &text))
             }
-            // A `readmit` request for a node that needs no readmission.
+            // A `readmit` request for a node that is already trusted, or not connected.
             Refusal::NotRefused { node } => {
                 let reason = format!(
                     "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \

@@ -47,7 +47,6 @@ impl Store {
     /// The strings of one entry are never split across pages, because pages are requested by index. The first entry is
     /// included even if it exceeds the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
-        // `position_of` maps a log index to a position in the list, and `since` iterates from a position.
         let start = self.strings.position_of(from);
         let texts = self.strings.iter_from(start).map(|(_, text)| text);
         let mut end = start + count_fitting(texts, max_count, max_bytes);

@@ -70,7 +70,7 @@ pub enum Readmission {
     With(DiskId),
     /// This node is not the leader, so the client must be redirected.
     AskLeader,
-    /// The node needs no readmission, because its messages are not being refused: it is trusted, or not connected.
+    /// There is nothing to do, because the node's messages are not being refused: it is trusted, or not connected.
     NotRefused,
     /// The node cannot be readmitted, for the given reason.
     Cannot(String),
@@ -359,10 +359,9 @@ impl Trust {
         // The sender may learn before this node that its Readmit is committed, and then says so in its hello. Ignore
         // this if the sender has no cluster id, because such a sender has no committed entries.
         let claimed_readmit = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
-        // A sender with an entry from a later term shows that the pending Readmit will never be committed. If the
-        // Readmit were in the sender's log, the sender would distrust itself. And a committed Readmit would be in every
-        // log that reaches a later term. This node must accept such a sender, or it would keep the stale Readmit
-        // forever.
+        // A pending Readmit is also resolved if the sender has an entry from a later term. The sender's log lacks the
+        // Readmit, because with an uncommitted one it would distrust itself. The Readmit was therefore not committed
+        // before that term. This node must accept such a sender, or it would keep the stale Readmit forever.
         let is_resolved = |readmit: EntryId| claimed_readmit >= readmit || log_term > readmit.term;
         if self.pending_readmit_id(hello.node, log).is_some_and(|readmit| !is_resolved(readmit)) {
             return Some(Distrust::BeingReadmitted);

@@ -1,9 +1,9 @@
 //! The thread that serves one inbound connection. A peer starts with a *hello*, the handshake line with its node ID and
 //! the ID of its disk (its data directory). Any other connection is from a client.
 //!
-//! Peers are served here, and clients in `client`. On malformed input, the remote end gets one `error` line that states
-//! what was expected. Then the remaining input is drained (`linger`), so that the line is not lost in a TCP reset, and
-//! the connection is closed.
+//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the remote end
+//! gets one `error` line that states what was expected. Then the remaining input is drained (`linger`), so that the
+//! line is not lost in a TCP reset, and the connection is closed.
 
 use std::io::Write;
 use std::net::{Shutdown, TcpStream};

@@ -43,7 +43,7 @@ impl ClientBudgets {
     }
 }
 
-/// The channel for one connection's replies. A connection has at most one request in flight, so the channel can be
+/// The channel for the replies that a connection's thread waits for. It waits for one at a time, so the channel can be
 /// reused. A new channel per request would reduce read throughput by a third.
 pub struct ReplyChannel {
     sender: Sender<Reply>,

@@ -1,7 +1,7 @@
 //! The state that the raft loop owns: the algorithm, the write-ahead log and the state machine.
 //!
 //! A *step* is one call of [`Raft::step`]. An `Event` is a line that the node prints, and a `Fact` is its content.
-//! `node.log` prints the lines, while `raft.log()` is the replicated log.
+//! `node.event_log` prints the lines, while `raft.log()` is the replicated log.
 
 use std::sync::Arc;
 use std::time::Duration;

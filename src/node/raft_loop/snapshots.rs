@@ -11,8 +11,8 @@ use crate::node::threads;
 use crate::types::message::StoreChunk;
 
 pub enum Job {
-    /// Writes a snapshot of this node's state. `Sealed` holds a copy of the state machine, and its `make` writes the
-    /// file. At most one such job is queued at a time.
+    /// Writes a snapshot of this node's state. `Sealed` holds a copy of the state machine. At most one such job is
+    /// queued at a time.
     Write(Sealed),
     /// Stores a chunk of a leader's snapshot.
     Store(StoreChunk),
