@@ -32,7 +32,7 @@ impl CommitFile {
     }
 
     /// Overwrites the file with a line such as `5@1 8f912eb4`: the entry, and the log's checksum up to that entry. The
-    /// file is not truncated, so the tail of a longer line may remain after it.
+    /// file is not truncated, so bytes of an earlier, longer line may remain after the newline.
     pub(super) fn write(&mut self, LogEnd { last, sum }: LogEnd) {
         let line = format!("{last} {sum:08x}\n");
         self.0.take_if(|file| file.rewind().and_then(|()| file.write_all(line.as_bytes())).is_err());

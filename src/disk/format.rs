@@ -1,7 +1,7 @@
 //! Detects the format version of a data directory, and upgrades older formats.
 //!
-//! The file `format` holds the version number. It was introduced later than format 2, so a directory without it has
-//! format 1 or 2. Format 1 releases ignore the file, so even a directory marked as 2 can contain format 1 data.
+//! The file `format` holds the version number. Early releases with format 2 did not write this file, so a directory
+//! without it has format 1 or 2. After a downgrade, a release with format 1 can write its data and leave the file at 2.
 //!
 //! The formats differ in how they store the *trusted disks*: for each node, the id of the data directory it must use.
 //!

@@ -2,8 +2,8 @@
 //! checksum and the record's position in the file.
 //!
 //! A *disk* is a data directory, identified by a random id. An `identity` record holds the cluster id and the disk that
-//! each node must use. A `base` record holds the last entry of a snapshot, and the log's checksum up to that entry
-//! (`sum`).
+//! each node must use. A `base` record holds the id of the last entry in a snapshot, and the log's checksum up to that
+//! entry (`sum`).
 
 use std::fmt::{self, Write};
 
@@ -41,7 +41,7 @@ pub(super) fn push_owner(out: &mut String, owner: &Owner) {
     _ = write!(out, "node {} of {} disk={}", owner.node.0, owner.size, owner.disk);
 }
 
-// Generates `keywords` (a record's keyword), `push_fields` (the encoder) and `take_fields` (the parser). Each row
+// Generates `keywords` (the start of a record), `push_fields` (the encoder) and `take_fields` (the parser). Each row
 // has the keyword, the variant, and the fields with their prefixes.
 line_codec! { Record:
     "entry" Entry(entry) = ["" entry];
@@ -97,7 +97,7 @@ fn is_readable(record: &Record) -> bool {
 
 /// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else.
 ///
-/// Never scans past the end of an entry, even if `text` continues. After a damaged line, `log_text.rs` tries this
+/// Never scans the rest of `text` after an entry record. After a damaged line, `log_text.rs` tries this
 /// parser at many offsets, and would otherwise take quadratic time.
 pub(super) fn parse_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);

@@ -72,8 +72,8 @@ impl Span {
     /// It is dropped if the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, checksum: u32) -> Span {
         let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
-        let is_full = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        Span { first: first.id, last: last.id, opening, closing, sum: (!is_full).then_some(checksum) }
+        let is_exact = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
+        Span { first: first.id, last: last.id, opening, closing, sum: (!is_exact).then_some(checksum) }
     }
 }
 

@@ -12,18 +12,18 @@ pub(crate) struct LineWriter {
     use_colors: bool,
     marker: Marker,
     /// A cache of the previous line's columns: their values (time in ms, term, role, event type), and their text.
-    columns: (Option<(u128, Term, Role, &'static str)>, String),
+    prefix_cache: (Option<(u128, Term, Role, &'static str)>, String),
     line: String,
 }
 
 impl LineWriter {
     pub(crate) fn new(use_colors: bool) -> LineWriter {
-        LineWriter { use_colors, marker: Marker::default(), columns: (None, String::new()), line: String::new() }
+        LineWriter { use_colors, marker: Marker::default(), prefix_cache: (None, String::new()), line: String::new() }
     }
 
     /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
-        let LineWriter { use_colors, marker, columns: (cached_key, columns), line } = self;
+        let LineWriter { use_colors, marker, prefix_cache: (cached_key, columns), line } = self;
         let key = (event.at.as_millis(), event.term, event.role, event.fact.topic());
         // Writing to a String cannot fail.
         if cached_key.replace(key) != Some(key) {

@@ -14,8 +14,8 @@ use crate::text::str_enum;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
     pub id: DiskId,
-    /// The entry that readmitted the node with this disk, or zero if the node was never readmitted. Its votes count
-    /// only in terms after that entry's term, because it has forgotten the votes that it cast with the lost disk.
+    /// The entry that readmitted the node with this disk, or zero if the node was never readmitted. The node has
+    /// forgotten its earlier votes, so a vote counts only if its term is greater than the term of this entry.
     pub since: EntryId,
 }
 
@@ -58,8 +58,8 @@ impl Identity {
         merged
     }
 
-    /// Sets the cluster id if it is still unknown. The entry with the cluster id also registers the disks, so this
-    /// discards the disks known only from hellos.
+    /// Sets the cluster id if it is still unknown. Also drops the provisional disks learned from hellos, because the
+    /// same entry registers the disks. Readmitted disks are kept.
     fn set_cluster_if_unknown(&mut self, cluster: Option<ClusterId>) {
         if self.cluster.is_none() && cluster.is_some() {
             self.cluster = cluster;
@@ -74,7 +74,7 @@ impl Identity {
 }
 
 str_enum! {
-    /// The reason why a node is not trusted, with its name in `status`.
+    /// The reason why a node is not trusted. Each variant's string appears in `status`.
     Distrust:
     /// No committed entry has registered the node's disk yet. Its messages are accepted, but `status` lists the node
     /// because the loss of this disk would go undetected.

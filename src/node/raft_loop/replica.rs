@@ -132,16 +132,16 @@ impl Replica {
 
     /// Merges the lines of consecutive entries while standard output cannot keep up. Reports when that starts and ends.
     fn merge_lines_if_stdout_slow(&mut self, ready: &mut Ready) {
-        let needs_ranges = self.node.event_log.needs_ranges(self.is_stdout_slow, ready.events().len());
-        if std::mem::replace(&mut self.is_stdout_slow, needs_ranges) != needs_ranges {
-            let text = match needs_ranges {
+        let should_merge = self.node.event_log.should_merge(self.is_stdout_slow, ready.events().len());
+        if std::mem::replace(&mut self.is_stdout_slow, should_merge) != should_merge {
+            let text = match should_merge {
                 true => "standard output is read too slowly: consecutive entries share a line until it has caught up",
                 false => "standard output has caught up: each entry has its own line again",
             };
             // `Fact::Disk` is used for notices about slow output as well as storage.
             self.report_before_step(Fact::Disk { text: text.to_string() });
         }
-        if needs_ranges {
+        if should_merge {
             self.raft.merge_into_ranges(ready);
         }
     }

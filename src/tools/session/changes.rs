@@ -31,8 +31,8 @@ pub struct Changes {
     pending: VecDeque<Pending>,
     /// The number of unanswered requests on the current connection.
     in_flight: usize,
-    /// An earlier client process may have sent the changes whose sequence numbers are below this one.
-    maybe_sent_below: u64,
+    /// An earlier client process may have sent the changes before this sequence number.
+    first_unsent_seq: u64,
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
     /// The last committed change and its entry id. Not tracked if the changes are independent.
@@ -69,17 +69,17 @@ pub enum Outcome {
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { session: Some(next), maybe_sent_below: u64::MAX, ..Changes::default() }
+        Changes { session: Some(next), first_unsent_seq: u64::MAX, ..Changes::default() }
     }
 
     /// Resumes a session in which the store expects the sequence number `expected`. The last [`WINDOW`] changes before
-    /// it are resent, because the earlier process may have missed their replies. Also returns the number of changes
-    /// that the caller must skip.
+    /// it are resent, because the earlier process may have missed their replies. Also returns how many changes at the
+    /// start of its input the caller must not push again.
     #[doc(hidden)]
     pub fn resume_with_replay(Session { client, seq: expected }: Session) -> (Changes, u64) {
         let skipped = expected.saturating_sub(1 + WINDOW as u64);
-        let maybe_sent_below = expected.saturating_add(WINDOW as u64);
-        (Changes { maybe_sent_below, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)
+        let first_unsent_seq = expected.saturating_add(WINDOW as u64);
+        (Changes { first_unsent_seq, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)
     }
 
     /// Creates a queue for unrelated changes that only share a session, such as those of different users.
@@ -90,7 +90,7 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let was_sent = self.session.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.maybe_sent_below);
+        let was_sent = self.session.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.first_unsent_seq);
         self.pending.push_back(Pending { change, copies: was_sent.into() });
     }
 
@@ -148,7 +148,7 @@ fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
         Change::Write(write) => write.values.first(),
     };
     match (&page.end, page.items.first()) {
-        // A write without strings may leave no trace, so assume that it was not lost.
+        // A write with no values may leave nothing to read back, so assume that it was not lost.
         _ if text.is_none() => true,
         (Answer::EndOfValues { changed, .. }, _) => {
             changed == id || changed.index > id.index && changed.term >= id.term
@@ -230,15 +230,15 @@ impl Exchange for Changes {
             Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
                 if copies == 1 {
                     // The only copy was rejected, so neither this change nor a later one was applied. They can safely
-                    // move to a new session. (A session can be rejected if it was idle while a thousand others were
-                    // active, or if it is new and the node is lagging.)
+                    // move to a new session. (The store evicts idle sessions once it has about a thousand, and a
+                    // lagging node can reject a new one.)
                     self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 } else if self.last_committed.is_none() {
                     return Heard::Done(Outcome::SessionExpired(change, text));
                 }
                 // Retry without a session. The next connection first checks that the cluster still has
                 // `last_committed`, so that a loss is reported to the user.
-                (self.session, self.maybe_sent_below) = (None, 0);
+                (self.session, self.first_unsent_seq) = (None, 0);
                 Heard::Retry(EXPIRED.to_string())
             }
             other => {

@@ -1,11 +1,11 @@
 //! Merges the log output of all node processes into one sequence.
 //!
-//! The input may contain several runs, that is, the output of several unrelated clusters.
+//! The input may contain several *runs*: groups of processes that share no data directory and no connection.
 
 use std::collections::BTreeMap;
 
 use super::clusters::Belongs;
-use super::ordering::{LogLine, align_days, concat_processes};
+use super::ordering::{LogLine, concat_processes, resolve_midnight};
 use super::parsed::{FilePlace, Hole};
 use super::processes::ProcessLines;
 use crate::event::{Fact, order};
@@ -24,8 +24,8 @@ pub struct Logs {
     pub skipped: usize,
     /// The number of skipped duplicates.
     pub repeated: usize,
-    /// The first place in the input where lines have lost their newlines and cannot be separated, because they do
-    /// not end with a mark (the checksum tag).
+    /// The first place where lines are joined without newlines, and have no marks (checksum tags) at which to split
+    /// them.
     pub run_on: Option<FilePlace>,
 }
 
@@ -40,7 +40,7 @@ impl Logs {
         for (run, nodes) in runs {
             let mut streams: Vec<Vec<LogLine>> =
                 nodes.into_values().map(|processes| concat_processes(processes, run)).collect();
-            align_days(&mut streams);
+            resolve_midnight(&mut streams);
             let mut lines = streams.concat();
             order::sort(&mut lines, |line| Some(&line.event));
             logs.lines.append(&mut lines);

@@ -75,7 +75,7 @@ fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, Proc
 
 /// Aligns the dates of `streams`, each of which holds the lines of one node. If some begin before midnight and others
 /// after it, moves the latter to the next day.
-pub fn align_days(streams: &mut [Vec<LogLine>]) {
+pub fn resolve_midnight(streams: &mut [Vec<LogLine>]) {
     let days = order::days_later(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
     for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {
         lines.iter_mut().for_each(|line| Arc::make_mut(&mut line.event).at += order::DAY * days);
