@@ -1,7 +1,8 @@
 //! Public items of the library that a release had, but that have moved or that the project itself does not use.
 
 use raft_lab::disk::Stored;
-use raft_lab::types::Identity;
+use raft_lab::raft::log::Log;
+use raft_lab::types::{Command, Entry, EntryId, Identity};
 use raft_lab::{play, session, verify};
 
 #[test]
@@ -12,4 +13,15 @@ fn released_paths_still_compile() {
     let _: fn(&Stored) -> &Identity = Stored::identity;
     let _ = (session::endpoints::Whom::Leader, verify::property::Property::ALL);
     assert_eq!((messages.len(), play::NEVER), (2, "not possible"));
+}
+
+#[test]
+#[allow(deprecated)]
+fn renamed_methods_keep_their_old_names() {
+    let mut log = Log::default();
+    let record = log.append(Entry { id: EntryId::new(1, 1), command: Command::Noop });
+    let batch = log.writing(&[record]);
+    log.persisted(batch);
+    assert_eq!((log.durable(), log.sum(1)), (1, log.checksum(1)));
+    assert!(play::story("lab 3\ntimer 1").broken().is_empty());
 }
