@@ -19,6 +19,8 @@ use crate::types::{Entry, EntryId, Index, NodeId};
 impl Raft {
     /// Compares the leader's log with this one, before Figure 2's steps. Returns the request without the entries that
     /// the snapshot covers, or `None` if the request must not be processed.
+    ///
+    /// This also rejects malformed entries (`validation.rs`), because such a request must not end a divergence.
     pub(super) fn check_for_divergence(&mut self, leader: NodeId, mut request: AppendEntries) -> Option<AppendEntries> {
         let last_index = request.last_index();
         // A real node always compares contents. Only a simulated one can have this rule turned off.

@@ -39,7 +39,7 @@ impl Raft {
         // Log the decision.
         self.report(match vote {
             Ok(()) => Fact::Granted { pre: true, to: candidate, term },
-            Err(reason) => Fact::Denied { pre: true, to: candidate, why: reason },
+            Err(why) => Fact::Denied { pre: true, to: candidate, why },
         });
     }
 
