@@ -132,7 +132,7 @@ fn it_plays_on_a_cluster_that_runs() {
     assert!(shown.lines().nth(1).unwrap().contains("client heal"), "{shown}");
     // The story's term 2 is the cluster's last one.
     let term = lab.newest_term();
-    for real in [format!("✓ node_2 became leader in term {term}\n"), format!("told it of term {term}:")] {
+    for real in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
         assert!(term > 2 && shown.contains(&real), "{real} is not in\n{shown}");
     }
     // Only the story's own crash has restarted a node.

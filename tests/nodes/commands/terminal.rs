@@ -161,7 +161,7 @@ fn a_size_that_comes_late_is_used() {
     let rows = columns.rows();
     assert!(rows.iter().all(|row| row.starts_with("-- ") || row.chars().count() <= 76), "{rows:#?}");
     let scenario = Terminal::after(&format!("exec </dev/null; {late}"), &["scenario", "typical-run"]);
-    let paragraph = scenario.wait_for(0, &["No leader's heartbeat came"]);
+    let paragraph = scenario.wait_for(0, &["node_1 has timed out"]);
     scenario.wait_for(paragraph + 1, &[" "]);
     assert!(scenario.rows()[paragraph].chars().count() <= 76, "{:#?}", scenario.rows());
 }
