@@ -19,13 +19,13 @@ impl Snapshot {
         let text = String::from_utf8(text).map_err(|error| error.to_string())?;
         let snapshot = Snapshot { meta, text };
         let round_trips = snapshot.read()? == *store;
-        round_trips.then_some(snapshot).ok_or_else(|| "a snapshot reads otherwise than it was written".to_string())
+        round_trips.then_some(snapshot).ok_or_else(|| "the snapshot does not match the saved state".to_string())
     }
 
     /// Parses the snapshot. Fails if the text is corrupt or does not match `meta`.
     pub fn read(&self) -> Result<Store, String> {
         let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|error| error.to_string())?;
-        if meta == self.meta { Ok(store) } else { Err(format!("it is {meta:?}, announced was {:?}", self.meta)) }
+        if meta == self.meta { Ok(store) } else { Err(format!("expected snapshot {:?}, got {meta:?}", self.meta)) }
     }
 }
 
@@ -64,11 +64,12 @@ impl VirtualNode {
             self.synced = Persistent::default();
         }
         for record in records {
-            self.synced.apply(record).map_err(|error| format!("{id} wrote a record that cannot follow: {error}"))?;
+            self.synced.apply(record).map_err(|error| format!("{id} wrote an out-of-order record: {error}"))?;
         }
         if let Some(meta) = to_install {
             let verified = self.verified_snapshot.as_ref().filter(|verified| verified.snapshot.meta == meta);
-            self.snapshot = Some(verified.ok_or_else(|| format!("{id} installs what has not come"))?.snapshot.clone());
+            let verified = verified.ok_or_else(|| format!("{id} cannot save a snapshot that it has not received"))?;
+            self.snapshot = Some(verified.snapshot.clone());
         }
         Ok(())
     }
@@ -76,7 +77,7 @@ impl VirtualNode {
     /// Replaces the state machine with the verified snapshot.
     pub fn install(&mut self, meta: SnapshotMeta) -> Result<(), String> {
         let verified = self.verified_snapshot.take().filter(|verified| verified.snapshot.meta == meta);
-        self.store = verified.ok_or_else(|| format!("{} installs what was not written", self.config.id))?.store;
+        self.store = verified.ok_or_else(|| format!("{} has no such snapshot to install", self.config.id))?.store;
         Ok(())
     }
 
@@ -88,7 +89,7 @@ impl VirtualNode {
         }
         let id = self.config.id;
         let partial = self.partial_snapshot.as_mut().filter(|p| p.meta == meta && p.text.len() as u64 == offset);
-        let partial = partial.ok_or_else(|| format!("{id} stores a piece at {offset} that does not follow"))?;
+        let partial = partial.ok_or_else(|| format!("{id} got an unexpected snapshot chunk at offset {offset}"))?;
         partial.text.push_str(&data);
         let stored_bytes = partial.text.len() as u64;
         if stored_bytes < meta.bytes {
@@ -121,7 +122,7 @@ impl VirtualCluster {
         let node = self.node(id);
         let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
         if node.pending_sync.is_some() {
-            return Err(format!("{id} waits for its disk"));
+            return Err(format!("{id} is waiting for a disk write"));
         }
         let index = raft.commit_index();
         let last = raft.log().id(index).unwrap_or_default();
@@ -142,7 +143,7 @@ impl VirtualCluster {
         SendChunk { to, term, meta, offset, bytes }: SendChunk,
     ) -> Result<(), String> {
         let snapshot = self.node(id).snapshot.as_ref().filter(|snapshot| snapshot.meta == meta);
-        let text = &snapshot.ok_or_else(|| format!("{id} sends {meta:?}, which it has not"))?.text;
+        let text = &snapshot.ok_or_else(|| format!("{id} has no such snapshot to send: {meta:?}"))?.text;
         let start = offset as usize;
         let mut end = text.len().min(start + bytes);
         while !text.is_char_boundary(end) {

@@ -75,7 +75,7 @@ impl VirtualCluster {
         let (now, window) = (self.now, self.window);
         let node = self.node(id);
         if node.raft.is_some() {
-            return Err(format!("{id} runs already"));
+            return Err(format!("{id} is already running"));
         }
         node.store = node.snapshot.as_ref().map_or_else(|| Ok(Store::new()), Snapshot::read)?;
         let meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);

@@ -45,7 +45,7 @@ impl World {
                 nodes.iter().for_each(|node| self.stop(*node));
             }
             Instruction::Restart(nodes) => match nodes.iter().find(|node| self.node(**node).is_running()) {
-                Some(node) => return invalid(format!("{node} runs already")),
+                Some(node) => return invalid(format!("{node} is already running")),
                 None => self.start(nodes)?,
             },
             Instruction::Cut(links) => self.cut(links),
