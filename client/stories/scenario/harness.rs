@@ -115,7 +115,7 @@ impl Harness {
                 // missing.
                 FeedItem::Disconnected(node, _) => {
                     self.received
-                        .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was not heard from here on"))));
+                        .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was disconnected here"))));
                 }
                 FeedItem::Exited(node, _) => {
                     if let Some(exit_reason) = self.cluster_nodes.reap_exited(node) {
@@ -201,7 +201,7 @@ impl Harness {
 
     /// Waits until no running node has heard a leader, or as leader a majority, for this long.
     pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
-        let (nodes, what) = (self.running(), format!("{} s without a message of a leader", duration.as_secs_f64()));
+        let (nodes, what) = (self.running(), format!("{} s without a message from a leader", duration.as_secs_f64()));
         let is_over = |status: &NodeStatus| status.heard.is_none_or(|received| received > duration);
         self.wait_for(&what, &|harness| harness.statuses(&nodes)?.iter().all(is_over).then_some(()))
     }

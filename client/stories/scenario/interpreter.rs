@@ -333,7 +333,7 @@ impl Interpreter<'_> {
         if self.harness.cluster_nodes.is_temporary() {
             return self.harness.kill(nodes, None);
         }
-        self.harness.narrator.print_output("(the process is back after 1 s, but isolated; `restart` replaces it)")?;
+        self.harness.narrator.print_output("(the node restarts after 1 s, but is isolated until `restart`)")?;
         let mut links = self.links_of(nodes);
         self.set_loss(&links, 100)?;
         self.harness.kill(nodes, Some(RESTART_DELAY))?;

@@ -60,9 +60,10 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
     let started = Instant::now();
     let elected = harness.wait_for("the next leader", &|harness| harness.leader().filter(|leader| leader.1 > term));
     let (leader, next_term) = elected.map_err(failure)?;
+    // Released versions promise the wording of the last line to programs.
     harness.narrator.print(&format!(
-        "\nt{term} has no leader: {} have voted for themselves, nobody has a majority\n{leader} leads t{next_term}, {:.1} s later: \
-         look for STATE candidate -> leader\n",
+        "\nSplit vote in term {term}: {} voted for themselves, and none got a majority.\n\
+         {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
         join_nodes(&split.candidates),
         started.elapsed().as_secs_f64()
     ))
@@ -104,10 +105,10 @@ impl SplitVote {
         let mut lines = vec![format!("lab {size}")];
         lines.push("# The timers of all nodes are paused, and messages are delivered step by step.".to_string());
         if let Some(leader) = self.leader {
-            lines.push(format!("# The leader, {leader}, keeps running. It gets no vote request, so it casts no vote."));
+            lines.push(format!("# Next: the candidates' links to the leader, {leader}, are cut, so it cannot vote."));
             lines.push(format!("cut {}", links(candidates, &[leader])));
         }
-        lines.push("# These timers fire before any node gets a vote request.".to_string());
+        lines.push("# Next: the candidates time out before any RequestVote arrives.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
         // First the pre-vote, then the vote. In both, each voter hears its own candidate first.
         let preferred_links: Vec<String> = candidates.iter().cycle().zip(voters).map(link).collect();

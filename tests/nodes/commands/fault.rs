@@ -111,7 +111,7 @@ fn a_list_in_another_order_leads_to_the_right_nodes() {
     let copy = client(&lab, &["--cluster", &list, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&copy.stderr).starts_with("-- node_3's local copy"), "{copy:?}");
     // The timers of a busy machine may fire late.
-    assert!(ask(&["split-vote", "--delay", "500"]).contains(" have voted for themselves"));
+    assert!(ask(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_split_vote_of_two_with_two_who_only_vote() {
     let shown = done(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
     assert_eq!(shown.matches("VOTE       received from").count(), 2, "each has one of the voters: {shown}");
     assert!(shown.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")), "{shown}");
-    let term = shown.lines().find_map(|line| line.strip_prefix('t')?.split_once(" has no leader")?.0.parse().ok());
+    let term = shown.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
     let Some(term) = term else { lab.fail(&format!("no split: {shown}")) };
     let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{shown}");
