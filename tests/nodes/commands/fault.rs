@@ -31,7 +31,7 @@ fn failed(lab: &Lab, arguments: &[&str], code: i32) -> String {
 
 #[test]
 fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
-    let lab = Lab::start(3);
+    let mut lab = Lab::start(3);
     lab.wait_for_leader();
     for (arguments, order, what) in [
         (
@@ -87,12 +87,34 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
          node_1: delay 2 500ms: messages to node_2 are delayed, until you run `client heal`\n\
          node_1: loss 3 5%: 5% of the messages to node_3 are dropped, until you run `client heal`\n";
     let status = done(&lab, &["status"]);
-    assert!(status.ends_with(expected), "{status}");
+    assert!(status.contains(expected), "{status}");
     let json = done(&lab, &["status", "--json"]);
     assert!(json.contains(r#""faults":["cut 2 3","delay 2 500ms","loss 3 5%"]}"#), "{json}");
     done(&lab, &["heal"]);
-    assert!(!done(&lab, &["status"]).contains(": "));
+    lab.wait_until("the status shows no problem", || (!done(&lab, &["status"]).contains(": ")).then_some(()));
     assert_eq!(done(&lab, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
+
+    // Without timers the roles stay as they are, so the last line depends only on the links.
+    let leader = lab.wait_until("a leader whose cluster has paused its timers", || {
+        (1..=3).for_each(|node| _ = lab.fault(node, "timer on"));
+        lab.wait_for_leader();
+        (1..=3).for_each(|node| _ = lab.fault(node, "timer off"));
+        lab.leader().filter(|_| !done(&lab, &["status"]).contains("Cannot commit"))
+    });
+    let (term, others) = (lab.status(leader).unwrap().term, lab.others(leader));
+    others.iter().for_each(|node| _ = lab.fault(*node, &format!("cut --to {leader}")));
+    let expected = format!(
+        "\nCannot commit: node_{leader} is the leader of term {term}, but it is cut off from node_{}, node_{}.\n",
+        others[0], others[1]
+    );
+    let status = done(&lab, &["status"]);
+    assert!(status.ends_with(&expected), "{status}");
+    assert!(!done(&lab, &["status", "--json"]).contains("Cannot commit"));
+    others.iter().for_each(|node| lab.kill(*node));
+    let expected = "\nCannot commit: only 1 of 3 nodes answers, and a majority is 2.\n";
+    lab.wait_until(expected, || done(&lab, &["status"]).ends_with(expected).then_some(()));
+    // With one address, the client cannot know whether the other two nodes are running.
+    assert!(!done(&lab, &["--cluster", &lab.address(leader).to_string(), "status"]).contains("commit:"));
 }
 
 /// The nodes say who they are: the place in the list says nothing.
