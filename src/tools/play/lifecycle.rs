@@ -91,6 +91,9 @@ impl VirtualCluster {
         // A restart counts as a move in the user's score.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
+        // A real node forgets its faults, but a story's links stay cut. Log them again, so that the output shows it.
+        let cut_links = self.members().links().into_iter().filter(|link| link.0 == id && self.cuts.contains(link));
+        self.cut(&cut_links.collect::<Vec<_>>());
         self.exchange_hellos(id)?;
         self.live_links(id).into_iter().try_for_each(|link| self.connect(link))
     }
