@@ -63,7 +63,7 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
     let url = format!("file://{}", file.display()).replace(' ', "%20");
     browser.open(&url);
     browser.wait("document.querySelector('[data-node=\"1\"]')");
-    browser.run("document.querySelector('[data-node=\"1\"]').dispatchEvent(new Event('click'))");
+    browser.run("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
     browser.wait("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
 
     let offer = Json::parse(&native("#", "")).unwrap();
@@ -93,9 +93,11 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
     browser.run("location.hash = '#nobody-wins'");
     for node in 1..=3 {
         browser.wait(&format!("document.querySelector('[data-node=\"{node}\"]')?.ariaLabel.includes('term 0')"));
-        browser.run(&format!("document.querySelector('[data-node=\"{node}\"]').dispatchEvent(new Event('click'))"));
+        browser.run(&format!(
+            "document.querySelector('[data-node=\"{node}\"] + .clock').dispatchEvent(new Event('click'))"
+        ));
     }
-    browser.wait("document.body.innerText.includes('Done with 3 moves.')");
+    browser.wait("document.body.innerText.includes('Solved in 3 moves.')");
     browser.run("location.hash = '#levels'");
     browser.wait("document.body.innerText.includes('Nobody wins ✓ 3 moves')");
 

@@ -21,7 +21,7 @@
      * No news comes.
      * @param {string} since the time of the last line, or ''
      */
-    miss(since) { this.set('silence', `No news${since && ` since ${since}`}. The page tries again.`); }
+    miss(since) { this.set('silence', `Connection to the cluster lost${since && ` after ${since}`}. Reconnecting…`); }
 
     /** @param {string} why */
     fail(why) { this.set('failure', `Part of the page may be missing because of an error: ${why}. Reload the page.`); }

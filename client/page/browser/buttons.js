@@ -1,4 +1,4 @@
-// The buttons of the tabs Do and Break, which ask something of the nodes. Each click is a POST, and the lines show what
+// The buttons of the tabs Requests and Faults, which ask something of the nodes. Each click is a POST, and the lines show what
 // came of it.
 (() => {
   const { Page } = /** @type {any} */ (window);
@@ -13,10 +13,10 @@
       this.buildDo(panes.act);
     }
 
-    // --- Do
+    // --- Requests
 
     buildDo(pane) {
-      const input = field('the string to append', 'a string, like SET 5', { maxLength: 60000 });
+      const input = field('the string to append', 'a string, like SET 5');
       const appends = form([input], make('button', 'main', 'Append'), async () => {
         const text = input.value;
         if (!text) return;
@@ -34,8 +34,10 @@
       const ask = async (act) => {
         if (asked) return;
         asked = true;
-        this.orders.say(key.value ? '…' : 'which key?');
-        if (key.value) this.orders.say(await act(`keys/${encodeURIComponent(key.value)}`));
+        // A browser removes the segments `.` and `..` from a path.
+        const wrong = !key.value ? 'Enter a key.' : /^\.\.?$/.test(key.value) ? `A browser cannot send the key "${key.value}". Use client put and client get.` : '';
+        this.orders.say(wrong || '…');
+        if (!wrong) this.orders.say(await act(`keys/${encodeURIComponent(key.value)}`));
         asked = false;
       };
       const keys = form([key, value], make('button', '', 'Put'), () => ask((path) => this.put(path, value.value)));
@@ -66,7 +68,7 @@
         const item = make('li', send.state);
         const lead = fold.leader(state);
         const how = {
-          asked: lead ? (most ? `sent; node_${lead.id} leads` : 'waits for a majority; retrying automatically') : 'waits for a leader; retrying automatically',
+          asked: lead ? (most ? 'waiting for the commit' : 'waiting for a majority; retrying') : 'waiting for a leader; retrying',
           ok: `ok ${send.id} after ${send.took < 1000 ? `${send.took} ms` : lasted(send.took)}`,
           failed: send.why,
         }[send.state];
@@ -75,19 +77,19 @@
       }));
     }
 
-    // --- Break
+    // --- Faults
 
     fault(node, words) { return this.orders.fault(node, words); }
     partition(parts) { return this.orders.post('admin/partition', { parts }); }
     heal() { return this.orders.post('admin/heal', {}); }
-    splitVote() { return this.orders.post('admin/split-vote', {}, 'making their timers fire together…'); }
+    splitVote() { return this.orders.post('admin/split-vote', {}, 'Cutting off the leader, and making the followers time out together…'); }
 
     pick(id) {
       this.picked = id;
       this.mark();
     }
 
-    // `state`: the newest one. The buttons of Break are built once the nodes are known.
+    // `state`: the newest one. The buttons of Faults are built once the nodes are known.
     show(state) {
       this.showSends(state);
       const size = state.nodes.length;
@@ -127,27 +129,24 @@
       };
       this.nodes = this.choice('the node', ids, (id) => id === this.picked, (id) => { this.picked = id; });
       this.to = this.choice('the other node', ids, (id) => id === this.other, (id) => { this.other = id; });
-      this.side = this.choice('the nodes of one side', ids, (id) => this.sides.has(id), (id) => { if (!this.sides.delete(id)) this.sides.add(id); });
+      this.side = this.choice('the nodes of one group', ids, (id) => this.sides.has(id), (id) => { if (!this.sides.delete(id)) this.sides.add(id); });
       this.other = size > 1 ? 2 : 1;
       const pair = (words) => () => {
-        if (this.other === this.picked) return this.orders.say('choose two different nodes');
+        if (this.other === this.picked) return this.orders.say('Choose two different nodes.');
         return this.fault(this.picked, words(this.other));
       };
       const split = button('Partition', () => {
         const one = [...this.sides].sort();
-        if (one.length === 0 || one.length === size) return this.orders.say('choose the nodes of one side; the others are the other side');
+        if (one.length === 0 || one.length === size) return this.orders.say('Choose the nodes of one group. The rest form the other group.');
         return this.partition(one.join(','));
       });
       const faults = make('span', 'buttons');
-      faults.append(
-        button('Time out', () => this.fault(this.picked, 'timeout'), 'own'), button('Pause 5 s', () => this.fault(this.picked, 'pause 5s')),
-        button('Crash 15 s', () => this.fault(this.picked, 'crash --for 15s'), 'own'), button('Crash', () => this.fault(this.picked, 'crash')),
-      );
+      faults.append(button('Pause for 5 s', () => this.fault(this.picked, 'pause 5s')), button('Crash for 15 s', () => this.fault(this.picked, 'crash --for 15s'), 'own'));
       this.broken.replaceChildren(
-        row('node', this.nodes, faults),
-        row('link to', this.to, button('Cut', pair((id) => `cut ${id}`)), button('One way', pair((id) => `cut --to ${id}`)), button('Delay', pair((id) => `delay ${id} 500ms`)),
-          button('Lose 30%', pair((id) => `loss ${id} 30%`), 'own')),
-        row('side', this.side, split, button('Split vote', () => this.splitVote()), button('Heal all', () => this.heal(), 'main')),
+        row('Node', this.nodes, faults),
+        row('Link to', this.to, button('Cut', pair((id) => `cut ${id}`)), button('Cut one way', pair((id) => `cut --to ${id}`)), button('Delay', pair((id) => `delay ${id} 500ms`)),
+          button('Drop 30%', pair((id) => `loss ${id} 30%`), 'own')),
+        row('Group', this.side, split, button('Split vote', () => this.splitVote()), button('Heal all', () => this.heal(), 'main')),
       );
       this.mark();
     }

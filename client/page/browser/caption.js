@@ -1,9 +1,12 @@
-// The sentence on top of a run: the last event, the chosen line, or a step of "See it again, slowly".
+// The sentence on top of the page. It explains the cluster, the chosen node or entry, or a step of "See it again,
+// slowly".
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { button, lastEvent, make, say, sentences, stepsOf } = Page;
+  const { button, entries, headline, lastEvent, make, say, stepsOf, why } = Page;
   /** @typedef {{line: any, words: string}} Step */
   const AGAIN = 'See it again, slowly';
+  // A sentence with more characters gets a smaller font, so that it fits.
+  const LONG = 195;
 
   class Caption {
     /**
@@ -34,24 +37,26 @@
     }
 
     /**
-     * @param {any} state after the first `count` lines
+     * @param {any} state after the first `count` lines: see entries.js
      * @param {number} count
-     * @param {any} focus the chosen line, or null
-     * @param {string} hint what the reader can do next, or ''
+     * @param {{focus: any, entry: any, node: number}} chosen the line, entry or node that the reader has clicked
+     * @param {string | null} hint what the reader can do next, or ''. With null the sentence is hidden, because it would
+     * answer the question of a story.
      */
-    show(state, count, focus, hint) {
+    show(state, count, { focus, entry, node }, hint) {
       const { isOpen, playing, at, steps } = this.walkthrough;
       const last = this.tape.lines[count - 1];
       if (count !== this.searched.count || last !== this.searched.last) this.event = lastEvent(this.tape, count, state);
       this.searched = { count, last };
-      // A screen reader reads each step, but not each event of a live run: there may be many in a second.
-      const live = isOpen ? 'polite' : 'off';
+      // A screen reader reads each step and each answer to a click, but not each event: there may be many in a second.
+      const live = isOpen || entry || node ? 'polite' : 'off';
       if (this.sentence.getAttribute('aria-live') !== live) this.sentence.setAttribute('aria-live', live);
-      let words = isOpen ? steps[at].words : focus && sentences.ofLine(focus, state);
-      words ||= this.event?.words(state).trim() || sentences.status(state) || 'Waiting for the first lines of the nodes.';
+      const words = (isOpen && steps[at].words) || (node && why.ofNode(state, state.nodes[node - 1])) || (entry && entries.explain(state, entry))
+        || headline(state, this.event, focus) || 'Waiting for the first lines of the nodes.';
+      this.sentence.classList.toggle('long-text', words.length > LONG);
       say(this.counter, isOpen ? `${at + 1}/${steps.length} ` : '');
-      say(this.words, words);
-      say(this.hint, hint);
+      say(this.words, hint === null ? '' : words);
+      say(this.hint, hint ?? '');
       say(this.button, !isOpen ? AGAIN : playing ? 'Pause' : 'Continue');
       this.button.disabled = !isOpen && !this.event;
     }

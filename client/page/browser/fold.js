@@ -5,12 +5,23 @@
   // The most entries of a log whose terms and strings are kept. Of older ones only the number is known.
   const MAX_CELLS = 300;
   const MAX_SENDS = 12;
+  const MAX_FATES = 100;
+
+  // What a node loses when it restarts. `ballots`: for each voter in this round of a candidate, true if its vote has
+  // arrived, or the line in which it denied its vote. `denials`: the last such line of each voter, from any round.
+  // `preVote`: the round began with a pre-vote. `steppedDown`: the line in which it gave up the leadership, until it
+  // knows a leader again. `missing`: a committed entry that it has lost, and waits for.
+  const FORGOTTEN = { ballots: {}, denials: {}, preVote: false, steppedDown: null, missing: '' };
+  // A node without faults. `isolated`: one fault has cut all its links. These objects are replaced, never changed.
+  const HEALED = { cut: {}, delay: {}, loss: {}, hold: {}, timerOff: false, isolated: false };
 
   // The state before the first line. `size`: how many nodes there are; 0: unknown until their lines say it. `student`:
   // the nodes run a student's program, and their lines are calls. `held`: each node has its own time, which passes only
-  // when a story lets it.
+  // when a story lets it. `committed`: for each term, the highest index that any node has ever committed. `fates`: the
+  // last entries that were overwritten or skipped. `notice`: the newest of them, until a client writes again or a new
+  // leader is elected.
   function empty(size) {
-    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false };
+    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null };
     of(state, size);
     return state;
   }
@@ -18,11 +29,11 @@
   function fresh(id) {
     return {
       id, known: false, term: 0, role: 'FOLLOWER', since: 0, leader: 0, votes: 0, up: true, downLine: null, downWhy: '', returns: false,
-      heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0,
+      heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0, votedFor: 0, ...FORGOTTEN, ...HEALED,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
       // the index of the first entry of its term.
-      first: 1, cells: [], snap: 0, commit: 0, match: {}, opens: 1, peers: {}, cut: {}, delay: {}, loss: {},
+      first: 1, cells: [], snap: 0, commit: 0, match: {}, opens: 1, peers: {},
     };
   }
 
@@ -35,6 +46,13 @@
   const end = (node) => node.first + node.cells.length - 1;
   const cell = (node, i) => node.cells[i - node.first];
   const has = (node, i, t) => (i < node.first ? i > 0 : Boolean(cell(node, i)) && cell(node, i).t === t);
+
+  // Has any node ever committed this entry? A restart does not change that.
+  const isCommitted = (state, i, t) => state.committed[t] >= i || state.nodes.some((node) => node.commit >= i && cell(node, i)?.t === t);
+  // Is the entry in the node's log, or in its snapshot?
+  const holds = (state, node, i, t) => (i <= node.snap ? isCommitted(state, i, t) : has(node, i, t));
+  // The text of an entry, from any node whose lines show it; or ''.
+  const textOf = (state, i, t) => state.nodes.map((node) => cell(node, i)).find((one) => one?.t === t && one.w)?.w || fateOf(state, i, t)?.w || '';
 
   // The known strings among these entries of a node: `"a"`, `"a", "b"`, `"a" … "z"`, or ''.
   function strings(node, { first, last }) {
@@ -91,12 +109,13 @@
       node.first = kept;
       node.cells = [{ t: line.last.t, w: '', at: line.at }];
     }
-    Object.assign(node, {
+    if (line.newDisk) node.votedFor = 0;
+    Object.assign(node, FORGOTTEN, {
       low: line.low, high: line.high, leader: 0, votes: 0, snap: line.snapshot.i, commit: line.snapshot.i,
       match: {}, peers: {}, pausedUntil: 0, resetAt: line.at, since: line.at,
     });
     // The faults of a student's nodes are in the network, which does not restart with the node.
-    if (!state.student) Object.assign(node, { cut: {}, delay: {}, loss: {} });
+    if (!state.student) Object.assign(node, HEALED);
     if (line.snapshot.i >= node.first) dropHead(node, line.snapshot.i);
   }
 
@@ -106,11 +125,16 @@
     node.first = Math.max(node.first, through + 1);
   }
 
-  function fault(node, line) {
+  function fault(state, node, line) {
     const { at, words, does, peers, by } = line;
-    if (does === 'cut') for (const peer of peers) node.cut[peer] = (node.cut[peer] || by) === by ? by : 'both';
-    else if (does === 'delay' || does === 'loss') node[does][peers[0]] = by;
-    else if (does === 'heal') Object.assign(node, { cut: {}, delay: {}, loss: {} });
+    const forPeers = (old, value) => ({ ...old, ...Object.fromEntries(peers.map((peer) => [peer, value(old[peer])])) });
+    if (does === 'cut') {
+      node.cut = forPeers(node.cut, (way) => ((way || by) === by ? by : 'both'));
+      node.isolated ||= peers.length === state.nodes.length - 1;
+    } else if (does === 'delay' || does === 'loss') node[does] = forPeers(node[does], () => by);
+    else if (does === 'hold' || does === 'flow') node.hold = forPeers(node.hold, () => does === 'hold');
+    else if (does === 'timer') node.timerOff = !by;
+    else if (does === 'heal') Object.assign(node, HEALED);
     else if (does === 'pause') node.pausedUntil = at + by;
     else if (does === 'crash') Object.assign(node, { up: false, downLine: line, downWhy: `a fault ended it: ${words}`, returns: by });
   }
@@ -132,29 +156,83 @@
     if (sign && !send.signs[node.id]) send.signs = { ...send.signs, [node.id]: sign };
   }
 
+  // Does this line deny the request of the candidate's current term?
+  function deniesRound(line, candidate) {
+    const asked = Number(/^t(\d+) is over/.exec(line.why)?.[1] ?? line.term);
+    return candidate.role === (line.pre ? 'PRE-CAND' : 'CANDIDATE') && candidate.term === asked;
+  }
+
+  function denied(state, node, line) {
+    const candidate = of(state, line.peer);
+    candidate.denials = { ...candidate.denials, [node.id]: line };
+    if (deniesRound(line, candidate) && candidate.ballots[node.id] !== true) candidate.ballots = { ...candidate.ballots, [node.id]: line };
+  }
+
+  // A reply has reached a candidate. Within a millisecond, the voter's line may precede the beginning of the round.
+  function counted(state, node, line) {
+    const denial = node.denials[line.peer];
+    const ballot = line.kind === 'received' || (Boolean(denial) && deniesRound(denial, node) && denial);
+    Object.assign(node, { votes: line.votes, ballots: { ...node.ballots, [line.peer]: ballot } });
+  }
+
+  function markCommitted(state, { i, t }) { if (!(state.committed[t] >= i)) state.committed = { ...state.committed, [t]: i }; }
+
+  const fateOf = (state, i, t) => state.fates.find((fate) => fate.i === i && fate.t === t);
+
+  // `fate`: {i, t, w} of an entry, and either the TRUNCATE `line` and the nodes that `had` it, or why it was `skipped`.
+  function addFate(state, fate) {
+    if (fateOf(state, fate.i, fate.t)) return;
+    state.fates = [...state.fates, fate].slice(-MAX_FATES);
+    // A string matters more than a no-op.
+    if (fate.w.includes('"') || !state.notice?.w.includes('"')) state.notice = fate;
+  }
+
+  function truncate(state, node, line) {
+    const from = Math.max(line.first.i, node.first);
+    for (let i = Math.min(end(node), from + MAX_FATES - 1); i >= from; i--) {
+      const { t, w } = cell(node, i);
+      addFate(state, { i, t, w, line, had: state.nodes.filter((one) => holds(state, one, i, t)).map(({ id }) => id) });
+    }
+    cutTail(node, line.first.i);
+  }
+
+  // A CLIENT, DISK or ERROR line.
+  function notice(state, node, { text }) {
+    const [, i, t, w, skipped] = /^(\d+)@(\d+) (.*) is skipped: ([^"]*)$/.exec(text) || [];
+    if (skipped) addFate(state, { i: Number(i), t: Number(t), w, skipped });
+    if (/^(committed entry|recovered committed entry|stopped waiting for entry) /.test(text)) node.missing = /^committed entry (\S+) is missing/.exec(text)?.[1] || '';
+  }
+
   const ROLE = {
     beatHeard: (state, node, line) => { node.leader = line.peer; node.resetAt = line.at; },
     beatSent: (state, node, line) => { node.resetAt = line.at; },
     start: startNode,
-    state: (state, node, line) => {
+    state: (state, node, line, oldRole) => {
       node.since = line.at;
       node.resetAt = line.at;
       node.leader = line.role === 'LEADER' ? node.id : 0;
       if (line.role === 'LEADER') Object.assign(node, { match: {}, opens: end(node) + 1 });
-      if (line.role === 'PRE-CAND') node.votes = 1;
+      if (line.role === 'LEADER') state.notice = null;
+      if (oldRole === 'LEADER') node.steppedDown = line;
+      if (line.role === 'CANDIDATE') node.votedFor = node.id;
+      Object.assign(node, { votes: 1, ballots: {}, preVote: oldRole === 'PRE-CAND' });
     },
-    voteSelf: (state, node, line) => { node.votes = line.votes; },
+    askedAgain: (state, node, line) => { Object.assign(node, { votes: 1, ballots: {}, resetAt: line.at }); },
+    voteSelf: (state, node, line) => { Object.assign(node, { votes: line.votes, votedFor: node.id }); },
+    denied,
     granted: (state, node, line) => {
-      if (!line.pre) node.resetAt = line.at;
+      if (!line.pre) Object.assign(node, { resetAt: line.at, votedFor: line.peer });
       // A student's candidate has no line for each vote, so the line of the voter counts.
       if (state.student) of(state, line.peer).votes++;
     },
     passes: takes,
     took: takes,
     raised: takes,
-    received: (state, node, line) => { node.votes = line.votes; },
+    received: counted,
+    refused: counted,
     append: (state, node, line) => {
       put(node, line);
+      if (line.client) state.notice = null;
       if (line.source) {
         node.leader = line.source;
         node.resetAt = line.at;
@@ -162,13 +240,17 @@
     },
     replicated: (state, node, line) => { node.match[line.peer] = Math.max(node.match[line.peer] || 0, line.last.i); },
     commit: (state, node, line) => {
+      for (let i = Math.max(line.first.i, node.first); i < Math.min(line.last.i, end(node) + 1); i++) markCommitted(state, { i, t: cell(node, i).t });
+      markCommitted(state, line.last);
       node.commit = Math.max(node.commit, line.last.i);
       // A follower learns of a commit by a message of its leader.
       if (line.role === 'FOLLOWER') node.resetAt = line.at;
       if (!has(node, line.last.i, line.last.t)) put(node, line);
       else if (line.last.i >= node.first) cell(node, line.last.i).w = line.end;
     },
-    truncate: (state, node, line) => cutTail(node, line.first.i),
+    truncate,
+    other: notice,
+    error: notice,
     made: (state, node, line) => { dropHead(node, line.last.i); node.snap = line.last.i; },
     installed: (state, node, line) => {
       if (!has(node, line.last.i, line.last.t)) Object.assign(node, { first: line.last.i + 1, cells: [] });
@@ -185,7 +267,7 @@
       // Nobody listens at the address of that node any more. (In a live run the web server notices this sooner.)
       Object.assign(peer, { up: false, downLine: line, downWhy: `${line.why} (says node_${node.id})` });
     },
-    fault: (state, node, line) => fault(node, line),
+    fault,
   };
 
   function web(state, line) {
@@ -217,20 +299,19 @@
     const lives = node.up || !node.known || !state.student || line.kind === 'start';
     Object.assign(node, { known: true, heard: true, up: lives, returns: false });
     // In a new term the node knows no leader at first.
-    if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0 });
+    if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: 0 });
+    const oldRole = node.role;
     if (node.role !== line.role) node.since = line.at;
     node.role = line.role;
     // A student's node forgets its term when it ends.
     state.top = state.student ? Math.max(...state.nodes.map(({ term }) => term)) : Math.max(state.top, line.term);
-    if (ROLE[line.kind]) ROLE[line.kind](state, node, line);
+    if (ROLE[line.kind]) ROLE[line.kind](state, node, line, oldRole);
     if (node.role === 'LEADER') node.leader = node.id;
+    if (node.leader) node.steppedDown = null;
   }
 
   function clone(state) {
-    const copy = (node) => ({
-      ...node, cells: node.cells.slice(), match: { ...node.match }, peers: { ...node.peers },
-      cut: { ...node.cut }, delay: { ...node.delay }, loss: { ...node.loss },
-    });
+    const copy = (node) => ({ ...node, cells: node.cells.slice(), match: { ...node.match }, peers: { ...node.peers } });
     return { ...state, nodes: state.nodes.map(copy), sends: state.sends.map((send) => ({ ...send })) };
   }
 
@@ -242,21 +323,14 @@
 
   // What disturbs messages from one node to another: {kind, words}, or null.
   function trouble(state, from, to) {
-    const [a, b] = [state.nodes[from - 1], state.nodes[to - 1]];
+    // The faults of a node end with its process. Those of a student's nodes are in the network.
+    const [a, b] = [from, to].map((id) => state.nodes[id - 1]).map((node) => (node.up || state.student ? node : HEALED));
     const cut = (way, sign) => way === 'both' || way === sign;
     if (cut(a.cut[to], 'to') || cut(b.cut[from], 'from')) return { kind: 'cut', words: 'cut' };
     if (a.loss[to] && a.loss[to] !== '0%') return { kind: 'loss', words: a.loss[to] };
+    if (a.hold[to]) return { kind: 'delay', words: 'held' };
     if (a.delay[to]) return { kind: 'delay', words: a.delay[to] };
     return null;
-  }
-
-  // The first entry that the leader has and no node has committed: {i, t, at}, or null.
-  function waiting(state) {
-    const lead = leader(state) || state.nodes.filter((node) => node.cells.length).sort((a, b) => end(b) - end(a))[0];
-    const i = Math.max(0, ...state.nodes.map((node) => node.commit)) + 1;
-    if (!lead || i < lead.first || i > end(lead)) return null;
-    const { t, at } = cell(lead, i);
-    return { i, t, at };
   }
 
   // The index of the entry that the leader sends to this node next (next_index). If it can reach the node, all entries
@@ -267,31 +341,6 @@
     return lead.match[id] ? lead.match[id] + 1 : lead.opens;
   }
 
-  // Does the node have the committed entry at this index, whether it knows that or not?
-  function agreed(state, node, i) {
-    const most = state.nodes.reduce((a, b) => (b.commit > a.commit ? b : a));
-    if (i > most.commit || i > end(node)) return false;
-    return i < node.first || i < most.first || has(node, i, cell(most, i).t);
-  }
-
-  // Which nodes have this entry, and why the others do not.
-  function copies(state, i, t) {
-    const lead = leader(state);
-    const rows = state.nodes.map((node) => {
-      if (has(node, i, t)) return { id: node.id, has: true, why: '' };
-      let why = 'not there yet';
-      if (!node.up) why = absence(node);
-      else if (node.pausedUntil > state.at) why = 'paused';
-      else if (lead && lead.id !== node.id && (trouble(state, lead.id, node.id) || {}).kind === 'cut') why = `cut off from node_${lead.id}`;
-      else if (node.cells.length && end(node) >= i) why = `has another entry at ${i}`;
-      return { id: node.id, has: false, why };
-    });
-    const size = state.size || rows.length;
-    const count = rows.filter((row) => row.has).length;
-    const committed = state.nodes.some((node) => node.commit >= i && has(node, i, t));
-    return { rows, count, size, needs: Math.floor(size / 2) + 1, committed };
-  }
-
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, agreed, waiting, copies, end, cell, has, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, has, holds, isCommitted, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

@@ -1,4 +1,4 @@
-// The tab Keep: saves the run as one HTML file, which opens anywhere without a network, or as the log that `client
+// The tab Save: saves the run as one HTML file, which opens anywhere without a network, or as the log that `client
 // verify` judges.
 (() => {
   const { Page } = /** @type {any} */ (window);
@@ -35,29 +35,28 @@
     outcome.setAttribute('role', 'status');
     const name = () => `raft-run-${clock(tape.head.at).slice(0, 8).replaceAll(':', '')}`;
     const row = make('div', 'line');
-    const save = button('Save this run', async () => {
+    const save = button('Save as a web page', async () => {
       try {
         say(outcome, 'saving…');
         download(`${name()}.html`, 'text/html', await saved(tape.lines, verdict.data));
-        say(outcome, 'One file: it opens in any browser, without a network and without the cluster.');
+        say(outcome, 'The file opens in any browser, without a network or the cluster.');
       } catch (error) {
-        say(outcome, `it could not be saved: ${error.message}`);
+        say(outcome, `Cannot save: ${error.message}`);
       }
     }, 'main');
     if (!isFile) row.append(save);
     row.append(
-      button('The plain log', () => {
+      button('Save the log output', () => {
         const plain = tape.lines.filter((line) => line.node > 0).map((line) => `${line.raw} ${line.mark || ''}`.trimEnd());
         download(`${name()}.log`, 'text/plain', `${plain.join('\n')}\n`);
-        if (!tape.head.student) say(outcome, 'Judge it with: ', `client verify ${name()}.log`);
+        if (!tape.head.student) say(outcome, 'Check it with: ', `client verify ${name()}.log`);
       }),
-      button('A link to this moment', async () => {
+      button('Copy a link to this moment', async () => {
         const { href } = new URL(link(), location.href);
         say(outcome, await copy(href) ? 'copied: ' : '', href);
       }),
     );
     pane.append(row, outcome);
-    if (!isFile) pane.append(make('p', 'note own', 'A saved run is this page with the lines in it: live, looking back, a saved file and client web --replay show the same.'));
   }
 
   const keep = { build, copy, saved };

@@ -14,7 +14,7 @@
   const NARROW = 560;
 
   // Does the row show a single line, and not several that are folded?
-  const isLine = (row) => row.kind === 'line' || (row.kind === 'burst' && row.a === row.b);
+  const isLine = (row) => row.kind === 'line' || (['burst', 'script'].includes(row.kind) && row.a === row.b);
 
   class Ladder {
     // `on.focus(line)`: the reader chooses this line; `on.expand(row)`: wants to see the lines in this fold;
@@ -44,6 +44,8 @@
       // Sizes are read here and not in each frame, since reading them makes the browser lay out the page at once.
       new ResizeObserver(() => {
         this.measure();
+        // The explanation below takes room when a line is chosen, which must not hide that line.
+        if (this.view?.focus) this.sought = this.revealed;
         on.change();
       }).observe(box);
       for (const [event, printed] of [['beforeprint', true], ['afterprint', false]]) {
@@ -91,7 +93,7 @@
       this.width = this.box.clientWidth;
       this.table.classList.toggle('narrow', this.width < NARROW);
       this.timeWidth = this.headRow.firstChild.offsetWidth;
-      const narrow = (this.width - this.timeWidth) / (this.lanes + 1) < 48;
+      const narrow = (this.width - this.timeWidth) / (this.lanes + 2) < 60;
       for (let id = 1; id <= this.lanes; id++) this.headRow.children[id].textContent = narrow ? id : `node_${id}`;
       this.top = this.headRow.offsetHeight;
       this.height = Math.max(ROW, this.box.clientHeight - this.top);
@@ -113,7 +115,7 @@
 
     // Scrolls to this line when the ladder is shown next.
     reveal(line) {
-      this.sought = line;
+      this.sought = this.revealed = line;
       this.follow = false;
     }
 
@@ -245,7 +247,11 @@
         if (isLine(row) && (first.node === lane || (first.node === 0 && lane === size + 1))) cell.append(this.label(first, lane, size));
         element.append(cell);
       }
-      if (!isLine(row)) element.children[1].append(this.folded(row, first, last));
+      if (isLine(row)) return element;
+      // Heartbeats stand in the lane of their sender. Folded rows can be long, so only their last lines are searched.
+      const beats = row.kind === 'beats' ? tape.lines.slice(Math.max(row.a, row.b - 60), row.b + 1) : [];
+      const senders = [...new Set(beats.map((line) => (line.kind === 'beatSent' ? line.node : line.peer)))];
+      element.children[Math.min(size, ...(senders.length ? senders : [1]))].append(this.folded(row, first, last, senders));
       return element;
     }
 
@@ -253,7 +259,7 @@
     silence() {
       const row = make('tr', 'silence');
       const lanes = Array.from({ length: this.lanes }, () => make('td', 'lane'));
-      lanes[0].append(make('span', 'fold', `no news since ${this.view.silent}`));
+      lanes[0].append(make('span', 'fold', `no connection since ${this.view.silent}`));
       row.append(heading('row', 'time', 'now'), ...lanes, make('td', 'web'));
       return row;
     }
@@ -291,14 +297,14 @@
       return label;
     }
 
-    folded(row, first, last) {
+    folded(row, first, last, senders) {
       const lines = row.b - row.a + 1;
       let words;
       if (row.kind === 'beats') {
         const beats = row.sent || lines;
-        words = `${beats} heartbeat${beats === 1 ? '' : 's'}`;
+        words = `${beats} heartbeat${beats === 1 ? '' : 's'}${senders.length > 1 ? ` of ${senders.length} leaders` : ''}`;
       } else {
-        words = row.kind === 'setup' ? 'the nodes start' : `${lines} lines folded`;
+        words = { setup: 'the nodes start', script: `⚡ ${lines} faults that control timers and message delivery` }[row.kind] || `${lines} lines folded`;
       }
       if (row.skipped) words += `, ${row.skipped} skipped`;
       if (last.at - first.at >= 500) words += `, ${lasted(last.at - first.at)}`;

@@ -2,7 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, keep, make, say } = Page;
-  const HINT = 'You are the network. Each level says what must happen: make it happen, with as few moves as you can.';
+  const HINT = 'You control the timeouts and the network. Reach the goal of each level in as few moves as you can.';
   const KEPT = 'levels';
 
   /**
@@ -44,7 +44,7 @@
    * Says that the page shows an earlier moment than the last one. `on.now()` goes to the last one.
    * @param {{now: () => void}} on
    */
-  const earlier = (on) => [make('span', 'not', 'This is an earlier moment. What you do now continues from here. '), button('Back to the last one', on.now)];
+  const earlier = (on) => [make('span', 'not', 'This is an earlier moment. Your next move continues from here. '), button('Go to the end', on.now)];
 
   /**
    * How far the reader has come to the goal, and the ways back. `on.undo(all)` takes back a move, or all.
@@ -56,13 +56,13 @@
     if (!end) return earlier(on);
     const back = moves ? [button('Undo', () => on.undo(false)), ' ', button('Start again', () => on.undo(true))] : [];
     if (reached === null) return moves ? [`${count(moves)} so far. `, ...back] : [];
-    const best = fewest === null ? '' : reached <= fewest ? ' Nobody can do it with fewer.' : ` It can be done with ${fewest}.`;
+    const best = fewest === null ? '' : reached <= fewest ? ' That is the minimum.' : ` The minimum is ${fewest}.`;
     const copied = make('span');
     const copy = button('Copy the link', async () => {
       const { href } = location;
-      if (await keep.copy(href)) say(copied, ' It is copied.'); else say(copied, ' ', href);
+      if (await keep.copy(href)) say(copied, ' Copied.'); else say(copied, ' ', href);
     });
-    return [make('span', 'right', `Done with ${count(reached)}.${best} `), copy, ' ', ...back, copied];
+    return [make('span', 'right', `Solved in ${count(reached)}.${best} `), copy, ' ', ...back, copied];
   }
 
   const levels = { HINT, best, earlier, remember, score };

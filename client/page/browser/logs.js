@@ -1,21 +1,29 @@
 // The logs of all nodes side by side: a column for each index, a row for each node.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, fixed, fold, heading, make, meaning, plain } = Page;
+  const { aims, entries, fixed, fold, heading, make, meaning, plain } = Page;
   // Widths in pixels: the least for a cell without a string and with one, the most for any cell, and the padding around
   // it.
-  const [CELL, STRING, WIDEST, PADDING] = [36, 56, 110, 4];
+  const [CELL, STRING, WIDEST, PADDING] = [38, 62, 124, 4];
   // The same for the names of the nodes with the padding of the box, for their numbers, and for the cell that stands
   // for all older entries.
-  const [LABEL, NUMBERS, OLD] = [122, 124, 50];
+  const [LABEL, NUMBERS, OLD] = [122, 164, 50];
   // In a box that is narrower than this, the cells may take the room of the numbers. The reader then scrolls to those.
   const NARROW = 500;
   const MAX_COLUMNS = 24;
-  // If an entry waits longer than this, in milliseconds, a text says what for.
-  const PATIENCE = 400;
+  // From this width on, the cells have a larger font, and are wider by `ZOOM`.
+  const [WIDE, ZOOM] = [1000, 1.4];
+  // The variables of Figure 2 that stand beside each log.
+  const VARIABLES = [
+    ['voted', 'For', 'the candidate for which this node has voted in its current term'],
+    ['commit', 'Index', 'the highest entry that this node knows to be committed, and has applied'],
+    ['match', 'Index', 'the highest entry that the leader knows to be stored on this node'],
+    ['next', 'Index', 'the next entry that the leader will send to this node'],
+  ];
+  const LOOKS = { solid: 'committed', dashed: 'not known to be committed', skipped: 'committed, but not applied', lost: 'overwritten' };
 
   class Logs {
-    // `on.pick(index, term)`: the reader chooses an entry; `on.change()`: the logs are to be shown again.
+    // `on.pick({i, t, w})`: the reader chooses an entry; `on.change()`: the logs are to be shown again.
     constructor(box, on) {
       this.box = box;
       this.on = on;
@@ -29,46 +37,47 @@
         on.change();
       }).observe(box);
       box.addEventListener('click', (event) => {
-        const button = event.target.closest('button[data-i]');
-        if (button) on.pick(Number(button.dataset.i), Number(button.dataset.t));
+        const button = event.target.closest('button');
+        if (button) on.pick(button.entry);
       });
     }
 
-    // `picked`: the chosen entry, {i, t}. `now`: the time of the day that is shown, in milliseconds; Infinity for a
-    // moment in the past.
-    show(state, picked, now) {
-      const waits = this.waits(state, now);
+    // `picked`: the chosen entry, {i, t}. `isNewest`: the logs change by themselves.
+    show(state, picked, isNewest) {
       const last = Math.max(0, ...state.nodes.map(fold.end));
+      // With a shorter log, the columns that did not fit before may fit now.
+      if (last < this.last) this.fewer = 0;
+      this.last = last;
       const widths = this.widths(state, last);
       const room = widths.length;
-      const key = JSON.stringify([widths, picked, waits, state.nodes.map((node) => [
-        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.heard, node.match, node.cut,
+      const key = JSON.stringify([widths, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
+        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.heard, node.match, node.cut, node.votedFor,
         node.cells.slice(-room).map((cell) => [cell.t, cell.w]),
       ])]);
-      if (key === this.box.said || (now !== Infinity && this.aimed())) return;
+      if (key === this.box.said || (isNewest && this.aimed())) return;
       this.box.said = key;
       const from = Math.max(1, last - room + 1);
       const columns = widths.map((_, n) => from + n);
       const lead = fold.leader(state);
-      const table = fixed(make('table', state.nodes.length > 3 ? 'many' : ''));
-      table.createCaption().textContent = 'The log of each node. A solid cell is committed there, a dashed one is on its disk only.';
+      const table = fixed(make('table', state.nodes.length > 5 ? 'most-nodes' : state.nodes.length > 3 ? 'many' : ''));
+      table.createCaption().textContent = 'The log of each node.';
       table.append(this.heads(columns, from, widths));
       const body = table.createTBody();
       for (const node of state.nodes) body.append(this.row(node, columns, from, lead, picked, state));
-      table.append(this.foot(state, columns, from));
-      this.draw(table, waits);
+      table.append(this.foot(state, columns, from, picked));
+      this.draw(table);
       if (this.box.scrollWidth > this.width && this.width >= NARROW && room > 2) {
         this.fewer++;
-        this.show(state, picked, now);
+        this.show(state, picked, isNewest);
       }
     }
 
     // The widths of the newest columns that fit. A column with a string is wider.
     widths(state, last) {
       const free = this.width - LABEL - (this.width < NARROW ? 0 : NUMBERS);
-      const hasString = (i) => state.nodes.some((node) => fold.cell(node, i)?.w.includes('"'));
+      const hasString = (i) => state.nodes.some((node) => fold.cell(node, i)?.w.includes('"')) || state.fates.some((fate) => fate.i === i);
       const count = Math.min(last, MAX_COLUMNS);
-      const widths = Array.from({ length: count }, (_, n) => (hasString(last - count + 1 + n) ? STRING : CELL));
+      const widths = Array.from({ length: count }, (_, n) => (hasString(last - count + 1 + n) ? STRING : CELL) * (this.width < WIDE ? 1 : ZOOM));
       const room = () => free - (widths.length < last ? OLD : 0) - PADDING * widths.length;
       const sum = () => widths.reduce((a, b) => a + b, 0);
       while (widths.length > 2 && sum() > room()) widths.shift();
@@ -79,32 +88,13 @@
       return widths.map((width) => Math.floor(width * scale));
     }
 
-    draw(table, waits) {
+    draw(table) {
       const focused = document.activeElement && document.activeElement.dataset && this.box.contains(document.activeElement) ? document.activeElement.dataset.key : null;
-      this.box.replaceChildren(table, waits ? make('p', 'waits', waits) : this.legend());
+      this.box.replaceChildren(table, make('p', 'legend', 'Solid: committed. Dashed: not known to be committed on this node. t2: term 2. 3@2: index 3, term 2.'));
       if (focused) {
         const again = this.box.querySelector(`[data-key="${focused}"]`);
         if (again) again.focus();
       }
-    }
-
-    // What the first uncommitted entry waits for, or ''. Most entries are committed at once.
-    waits(state, now) {
-      const entry = fold.waiting(state);
-      if (!entry || now - entry.at < PATIENCE) return '';
-      const { words, missing } = meaning.entryStory(state, entry.i, entry.t);
-      const lead = fold.leader(state) ? [] : ['No leader'];
-      return `${entry.i}@${entry.t}: ${words} ${[...lead, ...missing].join('; ')}`;
-    }
-
-    legend() {
-      const line = make('p', 'bars');
-      line.append(
-        make('span', 'bar agreed', ''), 'committed',
-        make('span', 'bar done', ''), 'applied here',
-        make('span', 'bar known', ''), 'match (leader\'s view)',
-      );
-      return line;
     }
 
     heads(columns, from, widths) {
@@ -117,11 +107,7 @@
         index.style.minWidth = `${widths[n]}px`;
         row.appendChild(heading('col', '')).append(index);
       });
-      for (const [name, title] of [
-        ['commit', 'committed and applied here through this index: a COMMIT line says both'],
-        ['match', 'match_index: the leader knows that this node has everything through this index'],
-        ['next', 'next_index: the leader sends this node this entry next; those between match and next are in flight'],
-      ]) row.append(Object.assign(heading('col', name, name), { title }));
+      for (const [name, rest, title] of VARIABLES) row.appendChild(Object.assign(heading('col', name, name), { title })).append(make('div', '', rest));
       return heads;
     }
 
@@ -132,27 +118,21 @@
       name.append(make('span', `badge t${node.term % 8}`, node.known ? `${letter} t${node.term}` : letter), make('span', '', `node_${node.id}`));
       row.append(name);
       if (from > 1) {
-        const old = make('td', `old${this.bars(state, node, lead, from - 1)}`);
+        const old = make('td', 'old');
         const through = Math.min(from - 1, fold.end(node));
         old.append(make('span', node.snap >= through && node.snap > 0 ? 'long snap' : 'long', through > 1 ? `1–${through}` : through > 0 ? '1' : ''));
         row.append(old);
       }
       for (const i of columns) row.append(this.cell(node, i, lead, picked, state));
-      row.append(make('td', 'commit', String(node.commit || '–')));
+      row.append(make('td', 'voted', String(node.votedFor || '–')), make('td', 'commit', String(node.commit)));
       const follows = lead && lead.id !== node.id;
       row.append(make('td', 'match', follows ? String(lead.match[node.id] || 0) : '–'));
       row.append(make('td', 'next', follows ? String(fold.nextIndex(state, lead, node.id)) : '–'));
       return row;
     }
 
-    // The classes for the bars under the entry at this index: see `legend`.
-    bars(state, node, lead, i) {
-      const known = lead && lead.id !== node.id && (lead.match[node.id] || 0) >= i;
-      return `${fold.agreed(state, node, i) ? ' agreed' : ''}${node.known && node.commit >= i ? ' done' : ''}${known ? ' known' : ''}`;
-    }
-
     cell(node, i, lead, picked, state) {
-      const td = make('td', `at${this.bars(state, node, lead, i)}`);
+      const td = make('td', 'at');
       const entry = i < node.first ? null : fold.cell(node, i);
       if (i < node.first && i <= fold.end(node) && i <= Math.max(node.snap, node.first - 1) && node.known) {
         td.append(make('span', 'long', node.snap >= i ? '▪' : '·'));
@@ -163,36 +143,42 @@
         td.append(make('span', next && node.up ? 'void next' : 'void', ''));
         return td;
       }
-      const committed = i <= node.commit;
-      const button = make('button', `cell t${entry.t % 8} ${committed ? 'solid' : 'dashed'}${picked && picked.i === i && picked.t === entry.t ? ' picked' : ''}`, `t${entry.t}`);
-      button.append(Object.assign(make('span', entry.w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: entry.w.replace(/^"(.*)"$/s, '$1') }));
-      button.type = 'button';
-      button.dataset.i = i;
-      button.dataset.t = entry.t;
-      button.dataset.key = `${node.id}.${i}`;
-      const words = `${i}@${entry.t} ${entry.w}`;
-      button.title = plain(words);
-      button.setAttribute('aria-label', `node_${node.id}, ${plain(words)}: ${committed ? 'committed here' : 'on its disk only'}`);
-      td.append(button);
+      const look = fold.fateOf(state, i, entry.t)?.skipped ? 'skipped' : i <= node.commit ? 'solid' : 'dashed';
+      td.append(this.button({ i, t: entry.t, w: entry.w || fold.textOf(state, i, entry.t) }, `node_${node.id}`, look, picked));
       return td;
     }
 
-    foot(state, columns, from) {
+    // `place`: the row of the entry, in words.
+    button(entry, place, look, picked) {
+      const { i, t, w } = entry;
+      const button = make('button', `cell t${t % 8} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t}`);
+      const text = w.replace(/^"(.*)"$/s, (_, string) => string.replace(/\\(["\\])/g, '$1'));
+      button.append(Object.assign(make('span', w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: text }));
+      Object.assign(button, { type: 'button', entry, title: plain(`${i}@${t} ${w}`) });
+      button.dataset.key = `${place}.${i}.${t}`;
+      button.setAttribute('aria-label', `${place}, ${button.title}: ${LOOKS[look]}`);
+      return button;
+    }
+
+    // How many nodes store each entry, and the entries that were overwritten.
+    foot(state, columns, from, picked) {
       const foot = make('tfoot');
-      const row = foot.insertRow();
-      row.append(heading('row', 'corner', 'copies'));
-      if (from > 1) row.append(make('td'));
-      const size = state.size || state.nodes.length;
+      const addRow = (name, cells) => foot.insertRow().append(heading('row', 'corner', name), ...(from > 1 ? [make('td')] : []), ...cells);
       const lead = fold.leader(state);
-      for (const i of columns) {
-        const terms = state.nodes.map((node) => (i < node.first ? (i <= fold.end(node) && node.known ? -1 : 0) : (fold.cell(node, i) || { t: 0 }).t)).filter((t) => t !== 0);
+      addRow('stored on', columns.map((i) => {
         // Counts the copies of the leader's entry. If it has none there, the entry that most nodes have counts.
-        const copies = (one) => terms.filter((t) => t === one || t === -1).length;
-        const own = lead && i >= lead.first && fold.cell(lead, i);
-        const count = own ? copies(own.t) : Math.max(0, ...terms.map(copies));
-        row.append(make('td', count > size / 2 ? 'most' : 'few', `${count}/${size}`));
+        const terms = (lead && fold.cell(lead, i) ? [lead] : state.nodes).flatMap((node) => fold.cell(node, i)?.t ?? []);
+        const [count = 0, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }).length, term]).sort((a, b) => b[0] - a[0])[0] || [];
+        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', count ? `${count} of ${state.nodes.length}` : '');
+      }));
+      const lost = columns.map((i) => state.fates.findLast((fate) => fate.line && fate.i === i));
+      if (lost.some(Boolean)) {
+        addRow('overwritten', lost.map((fate) => {
+          const td = make('td');
+          if (fate) td.append(this.button({ i: fate.i, t: fate.t, w: fate.w }, 'before', 'lost', picked));
+          return td;
+        }));
       }
-      row.append(make('td'), make('td'), make('td'));
       return foot;
     }
   }

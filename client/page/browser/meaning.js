@@ -16,35 +16,64 @@
 
   // Does the line say how much time a voter's own election timer had left?
   const hasTimer = (line) => Number.isFinite(line.timerLeft);
-  const timerLeft = (line) => (line.timerLeft < 100 ? `${line.timerLeft} ms` : lasted(line.timerLeft));
+  const brief = (ms) => (ms < 100 ? `${ms} ms` : lasted(ms));
+  const timerLeft = (line) => brief(line.timerLeft);
+  const vote = (line) => (line.pre ? 'pre-vote' : 'vote');
+
+  // The reason of a denied vote because of the logs (§5.4.1). A node with a bug may deny a log that is up-to-date.
+  function logsCompared([, i, t, ownI, ownT]) {
+    if (t === ownT && Number(ownI) > Number(i)) return `its own log was more up-to-date (last index ${ownI} against ${i}, both in term ${t}; §5.4.1)`;
+    if (Number(ownT) > Number(t)) return `its own log was more up-to-date (last term ${ownT} against ${t}; §5.4.1)`;
+    return `its own log ended at ${ownI}@${ownT}, and the candidate's at ${i}@${t}`;
+  }
+
+  // The reasons in log lines (src/event/reason.rs), in the words of the paper.
+  const REASONS = [
+    [/^its log ends at (\d+)@(\d+), mine at (\d+)@(\d+)$/, logsCompared],
+    [/^its log ends at \S+, but (\S+) is committed$/, ([, id]) => `the candidate's log lacked the committed entry ${id}`],
+    [/^already voted for (node_\d+)( \(itself\))?$/, ([, other, itself], line) => `it had already voted for ${itself ? 'itself' : other} in term ${line.term}`],
+    [/^t(\d+) is over, this is t(\d+)$/, ([, asked, current]) => `the request had the stale term ${asked}, and its own term was ${current}`],
+    [/^leader (node_\d+) was heard ([\d.]+) s ago$/, ([, leader, seconds]) => `it had heard from the leader, ${leader}, ${brief(Math.round(seconds * 1000))} before`],
+    [/^(node_\d+) leads t(\d+)$/, ([, leader, term], line) => `${leader === name(line.node) ? 'it' : leader} was the leader of term ${term}`],
+    [/^(node_\d+) is at t(\d+)/, ([, other, term]) => `it saw the newer term ${term} in a message from ${other}`],
+    [/^no majority has answered for ([\d.]+) s$/, ([, seconds]) => `it had no reply from a majority for ${lasted(seconds * 1000)}`],
+  ];
+
+  function reason(line) {
+    const [form, words] = REASONS.find(([one]) => one.test(line.why)) || [];
+    return form ? words(form.exec(line.why), line) : line.why;
+  }
+
+  // What a story's client was told, if that is not "ok".
+  const refusal = ({ why }) => why.replace(/^redirect /, 'redirected to ').replace(/^(?!redirected|no leader).*/s, 'not confirmed');
 
   const SHORT = {
     start: () => 'starts',
-    state: (line) => `is ${line.role === 'LEADER' ? 'the' : 'a'} ${role(line)}`,
-    term: (line) => `t${line.from} → t${line.term}${hasTimer(line) ? ` · timer: ${timerLeft(line)} left` : ''}`,
+    state: (line) => `becomes ${role(line)}`,
+    term: (line) => `term ${line.from} → ${line.term}${hasTimer(line) ? ` · timeout in ${timerLeft(line)}` : ''}`,
     voteSelf: () => 'votes for itself',
     granted: (line) => `${line.pre ? 'would vote' : 'votes'} for ${name(line.peer)}`,
-    denied: (line) => `${line.pre ? 'would not vote' : 'no vote'} for ${name(line.peer)}`,
-    received: (line) => `${line.pre ? 'pre-vote' : 'vote'} of ${name(line.peer)} · ${line.votes}/${line.size}`,
-    refused: (line) => `refused by ${name(line.peer)}`,
-    askedAgain: () => 'asks again',
-    beatSent: () => 'heartbeat',
-    beatHeard: (line) => `hears ${name(line.peer)}`,
-    append: (line) => `+ ${span(line)} ${line.words}`,
-    replicated: (line) => `${span(line)} on ${name(line.peer)} · ${line.copies}/${line.size}`,
-    commit: (line) => `✓ ${span(line)} ${line.words}`,
-    truncate: (line) => `✂ ${span(line)} ${line.words || ''}`.trim(),
-    peer: (line) => `${name(line.peer)} ${line.state}`,
+    denied: (line) => `denies ${name(line.peer)} its ${vote(line)}`,
+    received: (line) => `${vote(line)} from ${name(line.peer)} (${line.votes} of ${line.size})`,
+    refused: (line) => `denied by ${name(line.peer)}`,
+    askedAgain: () => 'retries pre-vote',
+    beatSent: () => 'sends heartbeat',
+    beatHeard: (line) => `heartbeat from ${name(line.peer)}`,
+    append: (line) => `appends ${span(line)} ${line.words}`,
+    replicated: (line) => `${name(line.peer)} acknowledged ${entry(line.last)} (${line.copies} of ${line.size})`,
+    commit: (line) => `commits ${span(line)} ${line.words}`,
+    truncate: (line) => `deletes ${span(line)} ${line.words || ''}`.trim(),
+    peer: (line) => ({ connected: `connected to ${name(line.peer)}`, lost: `connection to ${name(line.peer)} lost` })[line.state] || `${name(line.peer)} ${line.state}`,
     made: (line) => `snapshot through ${entry(line.last)}`,
-    installed: (line) => `takes snapshot through ${entry(line.last)}`,
+    installed: (line) => `installs snapshot through ${entry(line.last)}`,
     fault: (line) => `⚡ ${line.words}`,
-    send: (line) => (line.state === 'asked' ? asks(line) : line.state === 'ok' ? line.why : 'not confirmed'),
+    send: (line) => (line.state === 'asked' ? asks(line) : line.state === 'ok' ? line.why : refusal(line)),
     read: (line) => line.words,
     order: (line) => (line.peer ? `${name(line.peer)}: ${line.words}` : line.words),
     story: (line) => line.words,
     claim: (line) => line.words,
-    webLost: (line) => `${name(line.peer)} lost`,
-    webHeard: (line) => `${name(line.peer)} heard`,
+    webLost: (line) => `connection to ${name(line.peer)} lost`,
+    webHeard: (line) => `connected to ${name(line.peer)}`,
     webSkipped: (line) => `${line.skipped} skipped`,
   };
 
@@ -55,93 +84,97 @@
 
   // The outcomes of a client's request that a node reports in a CLIENT line.
   const OUTCOMES = [
-    [/ redirected to node_\d+/, 'Only the leader accepts strings. This node sends the client there.'],
+    [/ redirected to node_\d+/, 'Only the leader accepts strings. This node redirects the client to it.'],
     [/ refused: no leader is known/, 'Only the leader accepts strings, and this node knows of none. The client tries again.'],
-    [/ answered unknown: /, 'The node lost its leadership before the entry was committed. The next leader may keep the entry or remove it.'],
+    [/ answered unknown: /, 'The node lost its leadership before the entry was committed. The next leader may commit the entry or overwrite it.'],
+    [/ is skipped: a retry/, 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.'],
   ];
 
   const LONG = {
-    start: () => ['The process starts and reads its disk. Term, vote and log are there as they were: what a node has promised survives a crash.', '§5.1, Figure 2 (persistent state)'],
+    start: () => ['The process starts, and reads currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node learns it from the leader.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
-      FOLLOWER: [`It goes back to being a follower: ${line.why}.`, line.section],
-      'PRE-CAND': ['Its election timer ran out. Before it takes a new term it asks whether the others would vote for it, so that a node which is cut off does not disturb the rest.', 'thesis §9.6'],
-      CANDIDATE: ['It starts a new term, votes for itself and asks all others for their vote.', '§5.2'],
-      LEADER: ['A majority has voted for it in this term. Two majorities share a node, and a node votes once a term, so there can be no other leader of this term.', '§5.2'],
+      FOLLOWER: [`It becomes a follower: ${reason(line)}.`, line.section],
+      'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). So a node that is cut off does not disrupt the cluster.', 'thesis §9.6'],
+      CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
+      LEADER: ['It has the votes of a majority. Any two majorities overlap, and a node votes once per term, so this term can have no other leader.', '§5.2'],
     })[line.role],
     term: (line) => (hasTimer(line)
-      ? [`A candidate of a newer term asks for its vote, so it takes that term. Its own timer would have fired ${timerLeft(line)} later: each node draws its timeout at random, and the shortest one wins.`, '§5.1, §5.2']
-      : [`It learns of a newer term and takes it; its vote is free again. (${line.why})`, '§5.1']),
-    voteSelf: () => ['A candidate gives its own vote to itself. From here on it votes for nobody else in this term.', '§5.2'],
+      ? [`A RequestVote has a newer term, so it updates currentTerm. Its own election timeout would have expired ${timerLeft(line)} later: timeouts are random, so one node is usually first.`, '§5.1, §5.2']
+      : [`It updates currentTerm and clears votedFor: ${reason(line)}.`, '§5.1']),
+    voteSelf: () => ['A candidate votes for itself. It cannot vote for another node in this term.', '§5.2'],
     granted: (line) => (line.pre
-      ? [`It would vote for ${name(line.peer)}: it hears no leader, and ${name(line.peer)}'s log is at least as new as its own. This promises nothing.`, 'thesis §9.6']
-      : [`It gives its only vote of t${line.term} to ${name(line.peer)}, whose log is at least as new as its own. The vote is on disk before it is sent.`, '§5.2, §5.4.1']),
-    denied: (line) => [`It ${line.pre ? 'would' : 'does'} not vote for ${name(line.peer)}: ${line.why}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
-    received: (line) => [`${name(line.peer)} ${line.pre ? 'would vote' : 'has voted'} for it: ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
-    refused: (line) => [`${name(line.peer)} ${line.pre ? 'would' : 'does'} not vote for it: ${line.votes} of ${line.size} so far.`, line.pre ? 'thesis §9.6' : '§5.2, §5.4.1'],
-    askedAgain: () => ['No majority has answered, so it asks again. Its term does not grow meanwhile.', 'thesis §9.6'],
-    beatSent: () => ['The leader tells the others that it is alive, so that they do not start an election.', '§5.2'],
-    beatHeard: (line) => [`It hears its leader, ${name(line.peer)}, and starts its election timer again. The line does not say which heartbeat it was, so no arrow leads here.`, '§5.2'],
+      ? [`It would vote for ${name(line.peer)}: it has no recent heartbeat, and ${name(line.peer)}'s log is at least as up-to-date as its own. A pre-vote changes neither currentTerm nor votedFor.`, 'thesis §9.6']
+      : [`It grants its one vote of term ${line.term} to ${name(line.peer)}, whose log is at least as up-to-date as its own. It writes votedFor to disk before it replies.`, '§5.2, §5.4.1']),
+    denied: (line) => [`It denied ${name(line.peer)} its ${vote(line)}: ${reason(line)}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
+    received: (line) => [`${name(line.peer)} granted its ${vote(line)}, which makes ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
+    refused(line) {
+      const denial = line.causes?.find(({ kind }) => kind === 'denied');
+      return [`${name(line.peer)} denied its ${vote(line)}${denial ? `: ${reason(denial)}` : ''}. This node has ${line.votes} of ${line.size}.`, line.pre ? 'thesis §9.6' : '§5.2, §5.4.1'];
+    },
+    askedAgain: () => ['No majority has granted its pre-vote, so it retries. Its term stays the same.', 'thesis §9.6'],
+    beatSent: () => ['The leader sends a heartbeat (an AppendEntries), so that no follower starts an election.', '§5.2'],
+    beatHeard: (line) => [`It receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so it has no arrow.`, '§5.2'],
     append: (line) => (line.source
-      ? [`It writes the leader's entry to its own log. It takes it only if the entry before it is the same at both. So two logs that share an entry are equal up to it.`, '§5.3']
+      ? ['The follower accepts an entry only if the previous entry matches the leader\'s. So two logs that share an entry are identical up to it.', '§5.3']
       : line.client
-        ? ['The leader takes a client\'s string as a new entry of its log and sends it to the others. It is not committed yet.', '§5.3']
+        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It is not committed yet.', '§5.3']
         : line.disks
-          ? ['The leader notes in the log with which disk it has met a node: one that comes back with another disk has lost its votes.', '']
-          : ['A new leader opens its term with an empty entry. Once that is committed, all entries before it are, too.', '§5.4.2, §8']),
-    replicated: (line) => [`${name(line.peer)} has it on disk: ${line.copies} of ${line.size} copies.${line.copies > line.size / 2 ? ' That is a majority.' : ' That is no majority yet.'}`, '§5.3'],
+          ? ['The leader records the ids of the nodes\' disks. A node that returns with another disk has lost its votes.', '']
+          : ['A new leader appends a no-op, an entry without a command. Committing it also commits all earlier entries.', '§5.4.2, §8']),
+    replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances its matchIndex. ${line.copies} of ${line.size} nodes have the entry, which is ${line.copies > line.size / 2 ? 'a majority' : 'not a majority yet'}.`, '§5.3'],
     commit: (line) => (line.role === 'LEADER'
       ? line.last.t === line.term
-        ? ['A majority has it on disk, and it is of the leader\'s own term. It can never be lost: every later leader has it.', '§5.3, §5.4.2']
-        : ['It is of an older term. A leader may commit such an entry only together with a later one of its own term, which a majority has on disk.', '§5.4.2']
-      : ['The leader says that it is committed, so this node applies it to its store.', '§5.3']),
-    truncate: (line) => [`It removes entries that were never committed${line.words ? ` (${line.words})` : ''}: ${line.why}. A leader's log wins.`, '§5.3, Figure 7'],
+        ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader will have the entry.', '§5.3, §5.4.2']
+        : ['The entry is from an earlier term. A leader may commit it only together with a later entry from its current term.', '§5.4.2']
+      : ['AppendEntries carries the leader\'s commitIndex. This node advances its own, and applies the entry to its state machine.', '§5.3']),
+    truncate: (line) => [`An entry conflicts with the leader's log (${line.why}), so it deletes that entry and all that follow it.`, '§5.3, Figure 7'],
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs only a connected majority.`, '§2'],
-    made: (line) => [`It keeps the state through ${entry(line.last)} and removes the log before it.`, '§7'],
-    installed: (line) => [`The leader's log does not reach back to what this node needs, so it takes the leader's snapshot through ${entry(line.last)}.`, '§7'],
+    made: (line) => [`It writes a snapshot of its state up to ${entry(line.last)}, and discards the log up to that entry.`, '§7'],
+    installed: (line) => [`The leader has discarded entries that this node lacks, so it sent its snapshot up to ${entry(line.last)} (InstallSnapshot).`, '§7'],
     other: (line) => OUTCOMES.filter(([form]) => form.test(line.text)).map(([, words]) => [words, '§8'])[0],
     error: () => ['An error. The line says what is wrong and how to fix it.', ''],
-    fault: () => ['Somebody injected or removed this fault. Nothing on the disk changes, so no fault can break the protocol.', '§2 (the failures Raft withstands)'],
+    fault: () => ['A fault was injected or removed. Faults do not change the disk, so they cannot violate Raft\'s safety.', '§2 (the failures that Raft tolerates)'],
     send: (line) => ({
-      asked: [`A client asks for this ${line.words[0] === '"' ? 'string to be appended' : 'list to be changed'}. It finds the leader by itself, and sends it again after an election; its number makes sure that this is done once.`, '§8'],
-      ok: ['A majority has it on disk: the client gets its answer.', '§8'],
-      failed: [`The client got the answer: ${line.why}.`, '§8'],
+      asked: [`A client sends a request to ${line.words[0] === '"' ? 'append this string' : 'change this list'}. Only the leader accepts it, and replies once the entry is committed.`, '§8'],
+      ok: ['The entry is committed and applied, so the leader replies to the client.', '§8'],
+      failed: [`The client received this reply: ${line.why}.`, '§8'],
     })[line.state],
-    story: (line) => [/^[#?]/.test(line.words) ? 'Words of the story.' : /^goal/.test(line.words) ? 'The goal. From here on your moves count.' : 'The story did this: nothing moves by itself.', ''],
+    story: (line) => [/^[#?]/.test(line.words) ? 'The narration of the story.' : /^goal/.test(line.words) ? 'The goal. Your moves count from here.' : 'A command of the story, or one of your moves.', ''],
     claim: ({ words, holds, why, lines }) => [`The story claims that there is ${words.startsWith('never') ? 'no such line' : 'such a line'} above. This ${holds ? 'holds.' : `does not hold: ${why}${lines.length ? '' : '.'}`}`, ''],
-    read: () => ['A client reads the strings. The leader answers once a majority has confirmed that it still leads, so the answer is never old.', 'thesis §6.4'],
-    webLost: (line) => [`The web server lost ${name(line.peer)}: ${line.why}. What this page shows of it is old from here on.`, ''],
-    webHeard: (line) => [`The web server hears ${name(line.peer)} and has its lines from here on.`, ''],
+    read: () => ['A client reads the strings. The leader replies once a majority has confirmed its leadership, so the reply is never stale.', 'thesis §6.4'],
+    webLost: (line) => [`The web server lost its connection to ${name(line.peer)}: ${line.why}. This node's state may now be out of date.`, ''],
+    webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
     webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],
-    order: () => ['Asked for on this page. The FAULT lines of the nodes say what they did.', ''],
+    order: () => ['Requested on this page. The FAULT lines of the nodes show the result.', ''],
   };
 
   // The same for a student's nodes, by the rules of the lab. There a node needs no disk.
-  const TERM = 'A heartbeat has no term: the one shown is the newest in which the node has asked for a vote or given one.';
+  const TERM = 'A heartbeat has no term, so the page shows the last term in which the node requested or granted a vote.';
   const STUDENT = {
-    start: () => 'The process starts with an empty memory. The lab does not ask for the old strings again.',
+    start: () => 'The process starts with empty memory. The lab does not require it to recover its strings.',
     printed: () => 'The node prints this.',
-    silent: () => 'Its own time has passed, and it has called nobody. Has a thread ended, or does it wait for an answer without a time limit?',
-    voteSelf: () => 'A node that hears no heartbeat for 6 to 10 s starts an election: it begins a new term, votes for itself, and asks the others for their vote.',
+    silent: () => 'Its clock has run, but it has called no other node. Has a thread ended, or is it waiting for a reply without a timeout?',
+    voteSelf: () => 'A node that receives no heartbeat for 6 to 10 s starts an election: it increments its term, votes for itself, and requests votes.',
     granted: (line) => `It votes for ${name(line.peer)}. A node may vote only once in a term.`,
-    denied: (line) => `It does not vote for ${name(line.peer)}. A node has one vote per term, and a candidate has given it to itself.`,
-    state: () => 'Its first heartbeat since the election, or is_leader(), says that it leads. For that it needs two of the three votes, its own included.',
-    beatSent: () => 'The leader calls the others every 2 s, so that none of them starts an election.',
-    beatHeard: (line) => `It hears its leader, ${name(line.peer)}, and starts its election timer again. ${TERM}`,
-    passes: (line) => (line.peer ? `It hears nothing from ${name(line.peer)}. Nodes may stop at any time, and the others go on.`
-      : line.words ? 'The leader passes a client\'s string on to all followers that run.' : 'It calls another node.'),
-    took: (line) => (!line.words ? 'It answers.'
-      : line.peer ? `It ${line.yes ? 'takes' : 'does not take'} the string that ${name(line.peer)} passes on.`
-        : 'The leader answers the client. True promises that a majority has the string.'),
+    denied: (line) => `It denies ${name(line.peer)} its vote. A node has one vote per term, and a candidate has voted for itself.`,
+    state: () => 'Its first heartbeat after the election, or is_leader(), shows that it is the leader. That takes two of three votes, including its own.',
+    beatSent: () => 'The leader sends a heartbeat every 2 s, so that no follower starts an election.',
+    beatHeard: (line) => `It receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. ${TERM}`,
+    passes: (line) => (line.peer ? `It gets no reply from ${name(line.peer)}. A node may stop at any time, and the others must continue.`
+      : line.words ? 'The leader replicates a client\'s string to all running followers.' : 'It calls another node.'),
+    took: (line) => (!line.words ? 'It replies.'
+      : line.peer ? `It ${line.yes ? 'accepts' : 'rejects'} the string from ${name(line.peer)}.`
+        : 'The leader replies to the client. True means that a majority has the string.'),
     raised: (line) => (line.peer === undefined ? 'The node prints an exception. An uncaught exception ends its thread and all its work, such as sending heartbeats.'
-      : 'The method ends with an exception, and its caller gets that in place of an answer, as an xmlrpc.client.Fault.'),
-    fault: () => 'Somebody injected or removed this fault.',
+      : 'The method raises an exception. Its caller gets an xmlrpc.client.Fault instead of a reply.'),
+    fault: () => 'A fault was injected or removed.',
     send: (line) => ({
-      asked: 'A client looks for the leader with is_leader(), and gives it this string with leader_receive_log().',
+      asked: 'A client finds the leader with is_leader(), and sends it this string with leader_receive_log().',
       ok: 'The client is told that a majority has the string.',
       failed: `The client does not get True: ${line.why}.`,
     })[line.state],
-    webLost: (line) => `${name(line.peer)} is gone: ${line.why}. So are its strings, which it had in its memory alone.`,
-    order: () => 'Asked for on this page.',
+    webLost: (line) => `${name(line.peer)} has stopped: ${line.why}. Its strings are lost, because they were only in memory.`,
+    order: () => 'Requested on this page.',
   };
 
   // `student`: the line is of a student's node.
@@ -171,16 +204,15 @@
   // The sign of a message between nodes, and what it says. The first five forms are calls and answers of a student's
   // node.
   const MESSAGES = [
-    [/^\w+\(.*\) = (False|None|0|nothing.*|\w+(Error|Exception|Fault)\b.*)$/, '✗', 'no'], [/^\w+\(.*\) = /, '✓', 'yes'], [/^request_vote\(/, '?', 'vote for me'],
-    [/^\w*(heartbeat|append)\w*\((''|None)?\)$/i, '♥', 'I lead'], [/^\w*(heartbeat|append)\w*\(/i, '+', 'take this string'],
-    [/^pre-vote term/, '?', 'would you vote for me?'], [/^request-vote term/, '?', 'vote for me'],
-    [/reply.*granted=yes/, '✓', 'yes'], [/reply.*granted=no/, '✗', 'no'], [/entries=[1-9]/, '+', 'take these entries'],
-    [/heartbeat=yes/, '♥', 'I lead'], [/entries=0/, '→', 'this is committed'], [/matched=/, '✓', 'I have them'], [/rejected=/, '✗', 'I lack what comes before'],
-    [/^install-snapshot term/, '+', 'take this snapshot'], [/^install-snapshot-reply/, '✓', 'I have it so far'], [/^term-is-over/, '✗', 'your term is over'],
+    [/^\w+\(.*\) = (False|None|0|nothing.*|\w+(Error|Exception|Fault)\b.*)$/, '✗', 'negative reply'], [/^\w+\(.*\) = /, '✓', 'positive reply'], [/^request_vote\(/, '?', 'RequestVote'],
+    [/^\w*(heartbeat|append)\w*\((''|None)?\)$/i, '♥', 'heartbeat'], [/^\w*(heartbeat|append)\w*\(/i, '+', 'AppendEntries'],
+    [/^pre-vote term/, '?', 'PreVote'], [/^request-vote term/, '?', 'RequestVote'],
+    [/^\S*reply.*granted=yes/, '✓', 'vote granted'], [/^\S*reply.*granted=no/, '✗', 'vote denied'], [/^[^"]*entries=[1-9]/, '+', 'AppendEntries'],
+    [/heartbeat=yes/, '♥', 'heartbeat'], [/entries=0/, '→', 'commitIndex'], [/matched=/, '✓', 'acknowledgement'], [/rejected=/, '✗', 'the previous entry does not match'],
+    [/^install-snapshot term/, '+', 'InstallSnapshot'], [/^install-snapshot-reply/, '✓', 'snapshot chunk received'], [/^term-is-over/, '✗', 'stale term'],
   ];
-  // The letters of roles, and the signs of messages. `true`: a student's nodes do not have it.
-  const SIGNS = [[['F', 'follower'], ['P', 'pre-candidate', true], ['C', 'candidate'], ['L', 'leader']],
-    [['?', 'vote for me'], ['✓', 'yes'], ['✗', 'no'], ['+', 'entries'], ['♥', 'I lead'], ['→', 'commit', true]]];
+  // The signs of messages. `true`: a student's nodes do not have it.
+  const SIGNS = [['?', 'RequestVote'], ['+', 'AppendEntries'], ['♥', 'heartbeat'], ['→', 'commitIndex', true], ['✓ ✗', 'replies']];
   const message = (text) => (MESSAGES.find(([form]) => form.test(text)) || [null, '•', text]).slice(1);
 
   // The sign of a message, by the kind of line that its arrival causes.
@@ -193,41 +225,16 @@
     return sign && cause.node && line.node && cause.node !== line.node ? [{ from: cause.node, to: line.node, share, term: cause.term, sign }] : [];
   }
 
-  // Explains the arcs in the ring, or the terms of a student's nodes.
-  function timer(state) {
-    if (state.held) return `Each row shows the time of its own node. ${TERM}`;
-    if (state.student) return TERM;
-    const node = state.nodes.find((one) => one.high > 0);
-    if (!node) return '';
-    const range = `${node.low / 1000} to ${node.high / 1000} s`;
-    return `The arc around a follower is its election timer. It fires somewhere in the thin part, ${range} after it heard the leader: the node draws the moment at random each time, and no line says it in advance.`;
-  }
+  // Explains the clocks and terms of a student's nodes; '' for other nodes.
+  const studentHint = (state) => (state.student ? `${state.held ? 'Each row shows the time of its own node. ' : ''}${TERM}` : '');
 
   // What a node believes about the leader when it does not know yet that a newer one leads; else ''.
   function stale(state, node) {
     const lead = fold.leader(state);
-    if (!node.up || !lead || lead.id === node.id) return '';
-    if (node.role === 'LEADER' && node.term < lead.term) return `still leads t${node.term}, does not know of t${lead.term}`;
-    if (node.role !== 'LEADER' && node.leader && node.leader !== lead.id && node.term < lead.term) return `still follows ${name(node.leader)}${state.student ? '' : ` of t${node.term}`}`;
-    return '';
+    if (!node.up || !lead || !node.leader || node.leader === lead.id || node.term >= lead.term) return '';
+    return node.role === 'LEADER' ? 'stale leader' : `still follows ${name(node.leader)}`;
   }
 
-  // Says why an entry is committed, or what it waits for.
-  function entryStory(state, i, t) {
-    const found = fold.copies(state, i, t);
-    const whys = new Map();
-    for (const row of found.rows) if (!row.has) whys.set(row.why, [...(whys.get(row.why) || []), name(row.id)]);
-    const missing = [...whys].map(([why, names]) => `${names.join(', ')}: ${why}`);
-    const lead = fold.leader(state);
-    if (found.committed) return { found, words: `Committed. It is on ${found.count} of ${found.size} nodes, and every later leader will have it.`, missing };
-    const has = `Not committed: it is on ${found.count} of ${found.size}`;
-    if (found.count < found.needs) return { found, words: `${has}, and needs ${found.needs}.`, missing };
-    if (lead && t < lead.term) {
-      return { found, words: `${has}. Copies alone do not commit an entry of an older term: t${lead.term} must commit one of its own first (§5.4.2).`, missing };
-    }
-    return { found, words: `${has}, but ${lead ? 'the' : 'a'} leader has to count them first.`, missing };
-  }
-
-  const meaning = { short, named, flight, long, isWords, hasTimer, timerLeft, readable, stale, timer, entryStory, role, letter, message, SIGNS };
+  const meaning = { short, named, flight, long, isWords, hasTimer, timerLeft, readable, reason, stale, studentHint, role, letter, message, SIGNS };
   Object.assign(Page, { meaning });
 })();

@@ -19,7 +19,7 @@
     const lines = text.split('\n').map((line) => line.trim());
     const words = group === 'bug' ? lines[1].slice(2) : lines[0].slice(`# ${title}: `.length);
     const all = words.split(/(?<=[.?]) /);
-    return all[group === 'level' ? all.length - 1 : 0].replace(/^(?!node_)./, (char) => char.toUpperCase());
+    return all[group === 'level' ? all.length - 1 : 0].replace(/^(?!node_)./, (char) => char.toUpperCase()).replace(/\w$/, '$&.');
   }
 
   /**

@@ -43,10 +43,10 @@
       /** @type {{node: string, done: boolean, why: string}[]} */
       const nodes = said.nodes || [];
       const failed = nodes.filter((row) => !row.done).map((row) => `${row.node} did nothing: ${row.why}`);
-      if (!ok) this.say(said.error || 'it was not done');
+      if (!ok) this.say(said.error || 'the request failed');
       else if (failed.length) this.say(failed.join('; '));
-      else if (said.output || meanwhile) this.say((said.output || '').split('\n').slice(-2).join('\n'));
-      return ok;
+      else if (said.output || meanwhile) this.say((said.output || '').split('\n').slice(-2).join('\n').replace(/ leads t(\d+), (.*): look for .*/, ' won term $1, $2.'));
+      return ok && !failed.length;
     }
 
     /** @param {number} node @param {string} words as in `client fault` */

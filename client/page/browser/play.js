@@ -63,7 +63,7 @@
       };
       return this.next(() => load().catch((error) => {
         if (error.message !== SILENT) throw error;
-        this.on.say('The web server does not answer. The page tries again.');
+        this.on.say('Connection to the web server lost. Reconnecting…');
         clearTimeout(this.retry);
         this.retry = setTimeout(() => this.open(), PAUSE);
       }));
@@ -87,6 +87,8 @@
     take(run, place) {
       const { story, messages, codes, goal, version } = run;
       Object.assign(this, { story, messages, codes, goal, version });
+      // A client's request and an immediate reply do not name the node, but the command does.
+      for (const line of run.lines) if (line.kind === 'send') line.peer = Number(/^(?:append|append-to|put) +(?:node_)?(\d)/.exec(story[line.step - 1])?.[1] || 0);
       // Leaves out the commands of clients: the line of the client's request says the same.
       run.lines = run.lines.filter((line) => line.kind !== 'story' || !/^(append|append-to|put|read) /.test(line.words));
       // The claims of a ready story are its tests. The reader sees only those that fail.
@@ -113,12 +115,23 @@
       });
     }
 
+    // Lets this many milliseconds pass, and returns whether that was done. With `continues`, a `run` command at the end
+    // of the story gets longer, and the browser's history gets no new entry. A student's nodes would have to start
+    // again for a changed command, so they get another one.
+    async advance(ms, continues) {
+      const story = this.story.slice(0, this.on.step());
+      const [, count, unit] = (continues && /^run (\d+)(m?s)$/.exec(story.at(-1))) || [];
+      if (count && !this.file) story.pop();
+      const total = ms + (count && !this.file ? count * (unit === 's' ? 1000 : 1) : 0);
+      return this.change([...story, `run ${total % 1000 ? `${total}ms` : `${total / 1000}s`}`], Boolean(count));
+    }
+
     // Plays this story instead, if it can be played.
-    async change(story) {
+    async change(story, replaces) {
       const run = await ask({ story: story.join('\n') });
       if (run.wrong) return this.on.say(run.wrong);
       const place = { pos: null };
-      address.go(this.on.place(), place, addressOf(run.codes));
+      if (replaces) address.stay(place, addressOf(run.codes)); else address.go(this.on.place(), place, addressOf(run.codes));
       levels.remember(run.goal);
       this.take(run, place);
       return true;
@@ -165,11 +178,12 @@
     get title() {
       const level = this.levels.findIndex(({ name }) => name === this.goal?.level);
       if (level >= 0) return { title: this.levels[level].title, next: (this.goal.reached !== null && this.levels[level + 1]) || null };
-      // The reader may have changed the story. Its first text still tells which one it is.
-      const at = this.ready.findIndex(({ story }) => this.story.includes(story.find((line) => /^[#?]/.test(line))));
+      // The reader may have changed the story, and an old link has older texts. The title still tells which one it is.
+      const commands = (story) => story.filter((line) => !/^[#?]/.test(line));
+      const at = this.ready.findIndex(({ story, title }) => this.story.some((line) => line.startsWith(`# ${title}: `)) && commands(story)[0] === commands(this.story)[0]);
       if (at < 0) return null;
       const { story, title, group, branch } = this.ready[at];
-      const changed = story.join('\n') !== this.story.join('\n');
+      const changed = group !== 'empty' && commands(story).join('\n') !== commands(this.story).join('\n');
       const next = this.ready.slice(at + 1).find((one) => one.group !== 'empty');
       return { title, changed, branch: changed ? null : branch, next: group === 'empty' ? null : next };
     }

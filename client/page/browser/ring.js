@@ -45,7 +45,8 @@
 
   class Ring {
     // `on.pick(id, breaks)`: a node was clicked; `breaks`: with the Delete key. `on.move(message, breaks)`: the same
-    // for a message. `on.link(a, b, cut)`: the link between two nodes was clicked; `cut`: it is cut.
+    // for a message. `on.link(a, b, cut)`: the link between two nodes was clicked; `cut`: it is cut. `on.timer(id)`: the
+    // clock beside a node was clicked, which only stories show.
     constructor(svg, on) {
       this.svg = svg;
       this.on = on;
@@ -64,7 +65,7 @@
     build(size) {
       if (this.size === size) return;
       Object.assign(this, { size, linkKey: '', lettersKey: '', gripsKey: '' });
-      const many = size > 5 ? `-62 -38 ${WIDTH + 124} ${HEIGHT + 76}` : `-16 0 ${WIDTH + 32} ${HEIGHT - 4}`;
+      const many = size > 5 ? `-62 -38 ${WIDTH + 124} ${HEIGHT + 76}` : `-28 0 ${WIDTH + 56} ${HEIGHT - 4}`;
       this.svg.setAttribute('viewBox', size > 3 ? many : `0 0 ${WIDTH} ${HEIGHT}`);
       this.svg.replaceChildren();
       this.links = shape('g', { class: 'links' });
@@ -83,7 +84,7 @@
           risk: shape('circle', { class: 'risk', r: R + 7, pathLength: 100, transform: 'rotate(-90)' }),
           timer: shape('circle', { class: 'timer', r: R + 7, pathLength: 100, transform: 'rotate(-90)' }),
           disc: shape('circle', { class: 'disc', r: R }),
-          inner: shape('circle', { class: 'inner', r: R - 5 }),
+          inner: shape('circle', { class: 'inner', r: R - 3.5 }),
           letter: shape('text', { class: 'letter', y: 3 }),
           term: shape('text', { class: 'term', y: 16 }),
           name: shape('text', { class: 'name', y: this.nameY(id) }, `node_${id}`),
@@ -92,10 +93,21 @@
         };
         group.append(part.title, part.halo, part.risk, part.timer, part.disc, part.inner, part.letter, part.term, part.pips, part.name, part.note);
         pressed(group, (breaks) => this.on.pick(id, breaks));
+        part.clock = this.clock(id);
         this.parts.push(part);
-        this.svg.append(group);
+        this.svg.append(group, part.clock);
       }
       this.svg.append(this.letters);
+    }
+
+    // The button that fires a node's timer with one click. It stands on the outer side, where no messages wait.
+    // With more than five nodes there is no room for it.
+    clock(id) {
+      const [x, y] = this.place(id);
+      const group = shape('g', { role: 'button', tabindex: 0, transform: `translate(${x + (x < WIDTH / 2 - 1 ? -1 : 1) * (R + 22)},${y - (id === 1 ? 16 : 0)})` });
+      group.append(shape('title', {}), shape('circle', { class: 'touch', r: 13 }), shape('circle', { class: 'dot', r: 9 }), shape('path', { d: 'M0,-5.5 V0 L4,2.5' }));
+      pressed(group, () => this.on.timer(id));
+      return group;
     }
 
     // The place of a message: near its sender, to the right of the link.
@@ -120,7 +132,7 @@
       const { x, y, turn } = this.spot(one.from, one.to, one.place);
       const [sign, words] = meaning.message(one.text);
       const term = Number(/term=(\d+)/.exec(one.text)?.[1] || 0);
-      const name = `node_${one.from} to node_${one.to}: ${words}`;
+      const name = `node_${one.from} to node_${one.to}: ${words}${term ? `, term ${term}` : ''}`;
       const group = shape('g', { class: `message t${term % 8}`, role: 'button', tabindex: 0, 'aria-label': name, 'data-key': one.n, 'data-to': one.to, transform: `translate(${x},${y})` });
       group.append(shape('title', {}, `${name} (${plain(one.text)})`), shape('circle', { class: 'touch', r: 13 }), ...envelope(sign, turn));
       pressed(group, (breaks) => this.on.move(one, breaks));
@@ -181,22 +193,27 @@
       set(part.group, 'class', `node ${condition} role-${meaning.letter(node).toLowerCase()} t${node.term % 8}${picked === node.id ? ' picked' : ''}`);
       write(part.letter, condition === 'unknown' ? '?' : condition === 'down' ? '×' : meaning.letter(node));
       write(part.term, node.known ? `t${node.term}` : '');
-      const stale = meaning.stale(state, node).split(',')[0].replace(/ of t\d+$/, '');
+      const stale = meaning.stale(state, node);
       let note = '';
       if (condition === 'unknown') note = 'not seen yet';
-      else if (condition === 'down') note = state.held ? 'down' : `${fold.absence(node)} ${lasted(Math.max(0, now - node.downLine.at))}`;
-      else if (condition === 'lost') note = 'no news';
+      else if (condition === 'down') note = fold.absence(node) + (state.held || now - node.downLine.at < 1000 ? '' : ` ${lasted(now - node.downLine.at)}`);
+      else if (condition === 'lost') note = 'no connection';
       else if (paused) note = `paused, ${lasted(node.pausedUntil - now)} left`;
-      else if (node.role === 'LEADER') note = stale || 'leads';
+      else if (node.role === 'LEADER') note = stale || 'leader';
       else if (stale) note = stale;
-      else if (node.leader) note = `follows node_${node.leader}`;
-      else note = node.role === 'FOLLOWER' ? 'knows no leader' : 'wants votes';
+      else if (node.leader && this.size <= 5) note = `follows node_${node.leader}`;
+      else note = node.role === 'CANDIDATE' ? `candidate, ${node.votes} vote${node.votes === 1 ? '' : 's'}` : meaning.role(node);
+      if (condition === 'up' && node.timerOff) note += ' ❚❚';
       write(part.note, note);
       part.note.classList.toggle('warn', Boolean(stale));
       const why = condition === 'down' ? `, ${node.downWhy}` : '';
-      const words = `node_${node.id}: ${condition === 'up' ? meaning.role(node) : condition === 'down' ? fold.absence(node) : condition}, term ${node.term}, ${note}${why}`;
+      const words = `node_${node.id}: ${condition === 'up' && !note.startsWith(meaning.role(node)) ? `${meaning.role(node)}, ` : ''}${note.replace(' ❚❚', ', timers paused')}, term ${node.term}${why}`;
       write(part.title, words);
       set(part.group, 'aria-label', words);
+      const timer = `${node.role === 'LEADER' ? 'Heartbeat from' : 'Time out'} node_${node.id}`;
+      set(part.clock, 'class', node.up && this.size <= 5 ? 'clock' : 'clock none');
+      set(part.clock, 'aria-label', timer);
+      write(part.clock.firstChild, timer);
       this.timer(part, node, now, condition);
       this.pips(part, node, state);
     }
@@ -204,7 +221,7 @@
     // The arc around a node is what is left of its longest election timeout. A node draws its timeout at random after
     // each heartbeat, and no line says it in advance. So the timer fires somewhere in the thin part of the arc.
     timer(part, node, now, condition) {
-      const runs = condition === 'up' && node.high > 0 && node.role !== 'LEADER' && node.resetAt > 0;
+      const runs = condition === 'up' && node.high > 0 && node.role !== 'LEADER' && node.resetAt > 0 && !node.timerOff;
       const left = runs ? Math.max(0, 1 - Math.max(0, now - node.resetAt) / node.high) : 0;
       const risk = runs ? 1 - node.low / node.high : 0;
       const solid = Math.max(0, left - risk) * 100;
@@ -265,12 +282,12 @@
       return { key: `${from}${to}${kind}${sign}`, shapes };
     }
 
-    // A short arrow from a follower towards the node that it follows.
+    // A short arrow to a follower, from the direction of the node that it follows.
     opinion(node, leader) {
       const [[x1, y1], [x2, y2]] = [this.place(node.id), this.place(node.leader)];
       const length = Math.hypot(x2 - x1, y2 - y1);
-      const [ux, uy] = [(x2 - x1) / length, (y2 - y1) / length];
-      const [sx, sy] = [x1 + ux * (R + 13), y1 + uy * (R + 13)];
+      const [ux, uy] = [(x1 - x2) / length, (y1 - y2) / length];
+      const [sx, sy] = [x1 - ux * (R + 28), y1 - uy * (R + 28)];
       const [ex, ey] = [sx + ux * 17, sy + uy * 17];
       const stale = leader && leader.id !== node.leader;
       const d = `M${sx},${sy} L${ex},${ey} M${ex},${ey} L${ex - ux * 6 - uy * 4},${ey - uy * 6 + ux * 4} M${ex},${ey} L${ex - ux * 6 + uy * 4},${ey - uy * 6 - ux * 4}`;
@@ -289,15 +306,9 @@
     }
   }
 
-  // Explains the letters of the roles, and the signs of messages.
+  // Explains the signs of messages.
   function showSigns(box) {
-    for (const signs of meaning.SIGNS) {
-      box.appendChild(make('span')).append(...signs.map(([sign, words, own]) => {
-        const one = make('span', own ? 'own' : '', ` ${words}`);
-        one.prepend(make('b', '', sign));
-        return one;
-      }));
-    }
+    for (const [sign, words, own] of meaning.SIGNS) box.appendChild(make('span', own ? 'own' : '', ` ${words}`)).prepend(make('b', '', sign));
   }
 
   Object.assign(Page, { Ring, showSigns });

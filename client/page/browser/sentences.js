@@ -1,4 +1,4 @@
-// Short sentences for the top of the page: what one line did, and what state the cluster is in.
+// Short sentences for the top of the page: what one line did. why.js explains the resulting state.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, lasted, meaning } = Page;
@@ -48,34 +48,7 @@
     if (cut.length === 1) return `The link between ${names(cut[0].map(({ id }) => id))} is cut.`;
     if (cut.length) return `${cut.length} links are cut.`;
     const isSlow = links.some(([a, b]) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
-    return isSlow ? 'A link delays or loses messages.' : 'All links work.';
-  }
-
-  /**
-   * Why the cluster cannot commit now; '' if it can, or if the lines do not tell.
-   * @param {State} state
-   */
-  function trouble(state) {
-    const size = state.size || state.nodes.length;
-    const up = state.nodes.filter((node) => node.up);
-    const mayRun = state.nodes.some((node) => !node.up && fold.absence(node) !== 'down');
-    const [runs, run] = mayRun ? ['is reachable', 'are reachable'] : ['runs', 'run'];
-    if (up.length === 0) return `No node ${runs}.`;
-    if (up.length <= size / 2) return `Only ${up.length} of ${size} nodes ${up.length > 1 ? run : runs}: no majority, so no election and no commit can succeed.`;
-    const lead = fold.leader(state);
-    const reachesMajority = (/** @type {Node} */ from) => up.filter((node) => node === from || !isCut(state, from, node)).length > size / 2;
-    if (lead) return reachesMajority(lead) ? '' : `node_${lead.id} still acts as the leader, but it cannot reach a majority.`;
-    if (!up.some(reachesMajority)) return 'No node can reach a majority, so no election can succeed.';
-    return up.every((node) => node.known) ? 'There is no leader. The first node whose timer fires starts an election.' : '';
-  }
-
-  /**
-   * Who leads, or why nobody does.
-   * @param {State} state
-   */
-  function status(state) {
-    const lead = fold.leader(state);
-    return trouble(state) || (lead ? `node_${lead.id} leads term ${lead.term}.` : '');
+    return isSlow ? 'A link delays, holds or drops messages.' : 'All links work.';
   }
 
   /**
@@ -104,10 +77,10 @@
   const isPause = (line) => line.kind === 'fault' && line.does === 'pause' && line.by > 0;
 
   /** @param {Line} line */
-  const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'heal'].includes(line.does);
+  const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
 
   /** @param {Line} line an APPEND or COMMIT line */
-  const entry = (line) => (line.end === 'no-op' ? 'the empty entry' : clipped(line.end));
+  const entry = (line) => (line.end === 'no-op' ? 'the no-op' : clipped(line.end));
   const majority = (/** @type {number} */ count, /** @type {number} */ size) => (count > size / 2 ? ': a majority' : '');
 
   /**
@@ -115,43 +88,64 @@
    * @type {Record<string, (line: Line) => string | undefined>}
    */
   const DID = {
-    start: (line) => (line.term ? 'started again, with the term and the log from disk' : 'started in the role of follower'),
+    start: (line) => (line.term ? 'restarted, with its term and its log from disk' : 'started as a follower'),
     state: (line) => /** @type {Record<string, string>} */ ({
-      FOLLOWER: 'went back to the role of follower',
-      'PRE-CAND': 'got no heartbeat before its timer fired, and asked whether the others would vote (pre-vote)',
+      FOLLOWER: `stepped down: ${meaning.reason(line)}`,
+      'PRE-CAND': 'timed out, and asked whether the others would vote (pre-vote)',
       CANDIDATE: `started an election in term ${line.term}`,
       LEADER: `became the leader of term ${line.term}`,
     })[line.role],
-    askedAgain: () => 'asked again whether the others would vote (pre-vote)',
-    voteSelf: (line) => `started an election in term ${line.term}, voted for itself, and asked the others for votes`,
-    term: (line) => `learned of term ${line.term}${meaning.hasTimer(line) ? `, ${meaning.timerLeft(line)} before its own timer would have fired` : ''}`,
+    askedAgain: () => 'retried the pre-vote',
+    voteSelf: (line) => `started an election in term ${line.term}, voted for itself, and sent RequestVote`,
+    term: (line) => `moved to term ${line.term}${meaning.hasTimer(line) ? `, ${meaning.timerLeft(line)} before its own election timeout` : ''}`,
     granted: (line) => (line.pre ? `would vote for node_${line.peer}` : `voted for node_${line.peer}`),
-    denied: (line) => `${line.pre ? 'would' : 'did'} not vote for node_${line.peer}${line.why ? `: ${line.why}` : ''}`,
+    denied: (line) => `denied node_${line.peer} its ${line.pre ? 'pre-vote' : 'vote'}${line.why ? `: ${meaning.reason(line)}` : ''}`,
     received: (line) => `counted ${line.votes} of ${line.size} ${line.pre ? 'pre-votes' : 'votes'}${majority(line.votes, line.size)}`,
-    beatSent: () => 'sent a heartbeat to the others',
-    beatHeard: (line) => `got a heartbeat from node_${line.peer}`,
+    refused: (line) => `received a denial from node_${line.peer}`,
+    beatSent: () => 'sent a heartbeat',
+    beatHeard: (line) => `received a heartbeat from node_${line.peer}`,
     append(line) {
-      if (line.source) return `copied ${entry(line)} from the leader`;
-      return `wrote ${line.end === 'no-op' ? 'an empty entry (no-op)' : entry(line)} to its log at index ${line.last.i}, and sent it to the others`;
+      if (line.source) return `appended ${entry(line)} from the leader`;
+      return `appended ${line.end === 'no-op' ? 'a no-op' : entry(line)} at index ${line.last.i}, and sent AppendEntries`;
     },
-    replicated: (line) => `counted ${line.copies} of ${line.size} copies${majority(line.copies, line.size)}`,
+    replicated: (line) => `counted ${line.copies} of ${line.size} replicas${majority(line.copies, line.size)}`,
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
-    truncate: (line) => `removed its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: the leader has others there`,
+    truncate: (line) => `deleted its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: they conflict with the leader's log`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
-    fault: (line) => (isPause(line) ? `paused for ${lasted(line.by)}` : undefined),
+    fault(line) {
+      if (line.does === 'timer') return `had its timers ${line.by ? 'resumed' : 'paused'}`;
+      return isPause(line) ? `was paused for ${lasted(line.by)}` : undefined;
+    },
     // Only a student's nodes have these.
     passes: (line) => (line.words ? `sent ${clipped(line.words)} to the others` : undefined),
     took(line) {
       if (!line.words) return undefined;
-      return line.peer ? `${line.yes ? 'took' : 'refused'} ${clipped(line.words)}` : `answered the client with ${line.yes ? 'True' : 'False'}`;
+      return line.peer ? `${line.yes ? 'accepted' : 'rejected'} ${clipped(line.words)}` : `replied ${line.yes ? 'True' : 'False'} to the client`;
     },
   };
 
-  /** @param {Line} line a request of a client, or its answer */
-  function client({ state, words }) {
-    if (state === 'asked') return `A client asked the cluster to ${words[0] === '"' ? 'append ' : ''}${clipped(words)}.`;
-    return `The client got ${state === 'ok' ? 'its' : 'no'} confirmation for ${clipped(words)}.`;
+  /** @param {Line} line a request of a client, or its reply. In a story, `peer` is the node that got the request. */
+  function client({ state, words, why, peer }) {
+    if (state === 'asked') return `A client asked ${peer ? `node_${peer}` : 'the cluster'} to ${words[0] === '"' ? 'append ' : ''}${clipped(words)}.`;
+    if (peer && /^(redirect|no leader)/.test(why)) return rejection(peer, words, why);
+    return `The client got ${state === 'ok' ? 'a' : 'no'} confirmation for ${clipped(words)}.`;
   }
+
+  /**
+   * @param {number} node that has rejected a client's request, because it was not the leader
+   * @param {string} words the request
+   * @param {string} reply ends with the leader, if the node knew one
+   */
+  function rejection(node, words, reply) {
+    const leader = /node_\d+$/.exec(reply);
+    return `node_${node} did not store ${clipped(words)}: it was not the leader, and ${leader ? `redirected the client to ${leader}` : 'knew of none'}.`;
+  }
+
+  // The CLIENT line of such a request.
+  const REJECTED = /^append (".*") (redirected to node_\d+|refused: no leader is known)(?: \(.*\))?$/;
+
+  /** @param {Line} line */
+  const isRejection = (line) => (line.kind === 'send' ? line.state === 'failed' && line.peer > 0 : line.kind === 'other' && REJECTED.test(line.text));
 
   /** @param {Line} line */
   const did = (line) => DID[line.kind]?.(line);
@@ -165,6 +159,8 @@
    */
   function ofLine(line, state, nodes = [line.node]) {
     if (line.kind === 'send') return client(line);
+    const [, request, reply] = (line.kind === 'other' && REJECTED.exec(line.text)) || [];
+    if (request) return rejection(line.node, request, reply);
     if (isNetworkFault(line)) return network(state);
     if (stopped(line) && line.kind !== 'peer') return `node_${stopped(line)} ${fate(line)}.`;
     const words = line.node && did(line);
@@ -173,6 +169,6 @@
     return line.node ? `node_${line.node}: ${meaning.short(line)}` : '';
   }
 
-  const sentences = { clipped, did, isCutOff, isNetworkFault, isPause, names, ofCrash, ofLine, status, stopped, trouble };
+  const sentences = { clipped, did, isCut, isCutOff, isNetworkFault, isPause, isRejection, names, ofCrash, ofLine, stopped };
   Object.assign(Page, { sentences });
 })();

@@ -1,7 +1,7 @@
 // The steps of an event (events.js): the few lines that explain it, each with a sentence.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, isElected, meaning, sentences } = Page;
+  const { fold, isElected, meaning, sentences, why } = Page;
   const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
@@ -81,18 +81,21 @@
     const all = votes(lines, term);
     const candidates = all.filter((line) => line.kind === 'voteSelf').map(({ node }) => node);
     const line = all.reduce((a, b) => (b.n > a.n ? b : a));
-    const words = candidates.length > 1 ? 'A split vote: a node has one vote per term, so no candidate has a majority.' : `${names(candidates)} has no majority.`;
+    const words = candidates.length > 1 ? 'A split vote: a node votes only once per term, so no candidate has a majority.' : `${names(candidates)} has no majority.`;
     // In a split vote each candidate refuses all others. One refusal shows why.
     const denied = all.find((one) => one.kind === 'denied');
     return [...all.filter((one) => one.kind !== 'denied' || one === denied), { line, words: `${words} Term ${term} has no leader.` }];
   }
 
   /**
-   * The lines since this node last heard a leader, or was one.
+   * The lines since the last heartbeat that this node received or sent. The leader may stop before it arrives.
    * @param {Line[]} lines
    * @param {Line} line of the node, in a later term
    */
-  const withoutLeader = (lines, { node, term }) => since(lines, (one) => one.node === node && one.kind.startsWith('beat') && one.term < term);
+  function withoutLeader(lines, { node, term }) {
+    const heard = last(lines, (one) => one.node === node && one.kind.startsWith('beat') && one.term < term);
+    return since(lines, (one) => one.kind === 'beatSent' && one.n <= heard?.n);
+  }
 
   /**
    * How an entry is copied and committed.
@@ -156,7 +159,7 @@
       const committed = copied.find((one) => one.kind === 'commit');
       const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
       const removed = later.find((one) => one.kind === 'truncate' && one.node === written.node && covers(one, i));
-      const missing = !committed && (removed || { line: all.at(-1), words: `It is not committed. ${sentences.trouble(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
+      const missing = !committed && (removed || { line: all.at(-1), words: `It is not committed. ${why.blocker(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
       return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
     },
 
@@ -166,7 +169,7 @@
       const lines = before.filter((one) => one.n > (lost?.n ?? 0));
       const wins = last(lines, (one) => isLeaderAppend(one) && covers(one, i));
       const again = lost && lines.find((one) => one.client && one.term > t && one.end === lost.end && one.causes.some((/** @type {Line} */ cause) => lost.causes.includes(cause)));
-      const retry = again && { line: again, words: `The client had no confirmation, and sent its string again: node_${again.node} wrote a new entry at index ${again.last.i}.` };
+      const retry = again && { line: again, words: `The client had no confirmation, and sent its string again: node_${again.node} appended it at index ${again.last.i}.` };
       // The fault that kept the entry from the others may have come before the entry.
       const earlier = lost ? changes(tape, before.filter((one) => one.n < lost.n && lost.at - one.at < 20000 && one.kind !== 'start')).slice(-1) : [];
       return [
@@ -184,8 +187,8 @@
       const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
       return [
         ...changes(tape, [line]), ...lost,
-        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The others get no more heartbeats, so their election timers run down.' },
-        { line: end, words: sentences.trouble(state) || `${sentences.status(state)} The other nodes are still a majority.` },
+        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The followers receive no more heartbeats, so their election timeouts will expire.' },
+        { line: end, words: why.blocker(state) || `${why.status(state)} The other nodes are still a majority.` },
       ];
     },
 
@@ -197,12 +200,19 @@
       const [term, copied, committed] = ['term', 'append', 'commit'].map((kind) => last(then, (one) => one.kind === kind));
       return [
         line, heard, term,
-        copied && { line: copied, words: `node_${line.node} copied the entries that it lacked, up to index ${copied.last.i}.` },
+        copied && { line: copied, words: `node_${line.node} received the entries that it lacked, up to index ${copied.last.i}.` },
         committed && { line: committed, words: `node_${line.node} learned that the entries up to index ${committed.last.i} are committed.` },
       ];
     },
 
-    fault: ({ tape, line }) => [line, { line, words: sentences.status(tape.stateAt(tape.posOf(line) + 1)) }],
+    denial({ line, before }) {
+      const asked = last(before, (one) => one.node === line.peer && (one.kind === 'state' || one.kind === 'askedAgain'));
+      return [asked, ...before.filter((one) => one.kind === 'denied' && one.peer === line.peer && one.n > asked?.n), line];
+    },
+
+    rejection: ({ line }) => [line],
+
+    fault: ({ tape, line }) => [line, { line, words: why.status(tape.stateAt(tape.posOf(line) + 1)) }],
   };
 
   /**
@@ -232,7 +242,7 @@
     const opening = found[0].line;
     const together = lines.slice(Math.max(0, tape.posOf(opening) - 100), tape.posOf(opening)).filter((one) => opening.at - one.at <= TOGETHER);
     const first = tape.posOf((isNetworkFault(opening) && together.find(isNetworkFault)) || opening);
-    const status = first > 0 && sentences.status(tape.stateAt(first));
+    const status = first > 0 && why.status(tape.stateAt(first));
     return [...(status ? [{ line: lines[first - 1], words: `Before: ${status}` }] : []), ...steps.filter(({ words }) => words)];
   }
 

@@ -2,25 +2,29 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { Play, Tools, Words, meaning, showMenu } = Page;
+  // While Run is on, this many milliseconds pass at a time.
+  const TICK = 500;
 
   class Story {
     // `page`: its parts `tape`, `view`, `player` and `verdict`. `at()`: how many lines it shows. `look(line)`,
     // `start()`, `now()`, `lookAtBroken()`: goes to a line, to the beginning, to the end, or to the line that breaks a
-    // property. `toggle()`: plays or pauses. `touch()`: something has changed.
+    // property. `goOn()`: plays or pauses. `touch()`: something has changed.
     constructor(page, { pane, band, menu }) {
       this.page = page;
       this.menu = menu;
       this.run = { lines: [], verdict: null };
+      // An object while Run is on, and a new one each time; else null.
+      this.running = null;
       this.play = new Play({
         show: (run, place) => this.take(run, place),
         say: (text) => this.words.say(text),
         step: () => this.step(),
         place: () => ({ pos: page.view.pos }),
       });
-      this.tools = new Tools(pane, { act: (line) => this.play.act(line), change: page.touch });
+      this.tools = new Tools(pane, { act: (line) => this.play.act(line), run: () => this.toggleRun(), change: page.touch });
       this.words = new Words(band, {
-        go: page.toggle,
-        answered: () => { if (!page.player.playing) page.toggle(); },
+        go: page.goOn,
+        answered: () => { if (!page.player.playing) page.goOn(); },
         judge: () => this.ask(),
         now: page.now,
         undo: (all) => this.play.undo(all),
@@ -30,12 +34,31 @@
 
     // --- clicks
 
-    pick(node, breaks) { this.play.act(`${this.tools.clicked(breaks)[node.up ? 'up' : 'down']} ${node.id}`); }
+    // An action on a node: see selection.js.
+    act(action, { id }, peers = []) {
+      const links = peers.map((peer) => `${id}->${peer.id} ${peer.id}->${id}`).join(' ');
+      this.play.act({ timeout: `timer ${id}`, stop: `crash ${id}`, start: `restart ${id}`, cut: `cut ${links}`, reconnect: `heal ${links}` }[action]);
+    }
+
+    // Run: time passes at the speed of a real cluster, until Pause. Other moves are carried out in between.
+    async toggleRun() {
+      const run = this.running ? null : {};
+      this.running = run;
+      this.page.player.stop();
+      this.page.touch();
+      for (let continues = false; run && this.running === run; continues = true) {
+        const pause = new Promise((done) => { setTimeout(done, TICK); });
+        const isDone = await this.play.next(() => this.running === run && this.play.advance(TICK, continues));
+        if (!isDone && this.running === run) this.toggleRun();
+        await pause;
+      }
+    }
+
     link(a, b, cut) { this.play.act(`${cut ? 'heal' : 'cut'} ${a}->${b} ${b}->${a}`); }
 
     // The message flies first, and arrives then. Later clicks wait for that, so they keep their order.
     async move(ring, message, breaks) {
-      const does = this.tools.clicked(breaks).message;
+      const does = breaks ? 'drop' : this.tools.click;
       const flight = does === 'duplicate' ? null : ring.send(message, does === 'drop');
       this.play.next(() => flight?.done);
       await this.play.move(message, does);
@@ -65,15 +88,17 @@
     // student's nodes at what is wrong.
     take(run, place) {
       const { tape } = this.page;
-      this.page.now();
+      // While time passes, a chosen entry stays chosen.
+      if (!this.running || this.page.view.pos !== null) this.page.now();
       this.run = run;
       const { ready, levels, story, choosesLevel } = this.play;
       const showsMenu = story.join() === 'lab 3';
       document.body.classList.toggle('menu', showsMenu);
       document.body.classList.toggle('watched', Boolean(this.play.title) && !run.goal);
+      document.body.classList.toggle('narrated', Boolean(run.goal) || story.filter((line) => /^[#?]/.test(line)).length > 1);
       if (showsMenu) showMenu(this.menu, [...ready, ...levels], choosesLevel);
       this.words.begin(run.lines, this.play, place, showsMenu);
-      this.tools.explain(this.play.commands, this.play.file);
+      this.tools.explain(this.play.commands);
       const { file, saved } = this.play;
       if (file) document.getElementById('about').textContent = saved ? `${file}, as saved at ${saved}` : file;
       tape.clear(0);
@@ -122,12 +147,31 @@
 
     // --- drawing
 
+    // The state as entries.js needs it. The messages in flight are known only between two commands.
+    scene(state) {
+      const { lines } = this.page.tape;
+      const [step, next] = [this.step(), lines[this.page.at()]];
+      const factsOnly = this.play.goal?.reached === null || this.play.story.some((line) => /^lab .*bug=/.test(line));
+      return { ...state, factsOnly, messages: next?.step === step ? null : this.play.underWay(step) };
+    }
+
+    // The time that is shown. A `run` command at the end lasts beyond its last line.
+    clock(state) {
+      const command = this.page.tape.lines.findLast((line) => line.kind === 'story');
+      const [, count, unit] = (this.isOver() && !state.held && /^run (\d+)(m?s)$/.exec(command?.words)) || [];
+      return count ? Math.max(state.at, command.at + count * (unit === 's' ? 1000 : 1)) : state.at;
+    }
+
+    // Would the sentence on top answer a question that is open, or that the story is playing towards?
+    isMuted() { return this.words.asks(this.page.at(), this.page.player.playing); }
+
     show(ring, state) {
       const at = this.page.at();
       const messages = this.play.underWay(this.step());
       ring.drawLetters(messages);
-      ring.drawGrips(state, this.tools.click === 'breaks it');
-      this.tools.show(state, messages.length);
+      ring.drawGrips(state, this.tools.click === 'drop');
+      this.tools.show(state, messages.length, Boolean(this.running));
+      this.tools.suggest(this.play.story);
       this.words.show(at, this.isOver(), this.page.player.playing);
     }
   }

@@ -1,4 +1,4 @@
-// The tabs Do, Break, Play and Keep. Each has a pane, and one pane is open.
+// The tabs Requests (`do`), Faults (`break`), Play and Save (`keep`). Each has a pane, and one pane is open.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const NAMES = ['do', 'break', 'play', 'keep'];

@@ -24,6 +24,8 @@
     passes: (line) => (line.words ? MARK.append : 0),
   };
   const NEVER_COLLAPSED = new Set(['start', 'state', 'term', 'voteSelf', 'granted', 'denied', 'received', 'refused', 'truncate', 'fault', 'installed', 'made', 'raised']);
+  // `client split-vote` and scenarios inject many of these faults. They share a row.
+  const SCRIPTED = ['hold', 'mark', 'pass', 'lose', 'flow', 'timer'];
 
   // Finds the causes of each line among the lines above it. A line `shows` names, each for a range of entries or of
   // time, and `needs` names that its causes show: see client/page/line.rs.
@@ -234,6 +236,7 @@
         if (this.quietBeat(line)) kind = isBusy && last?.kind === 'burst' ? 'burst' : 'beats';
         else if (isBusy && !NEVER_COLLAPSED.has(line.kind)) kind = 'burst';
         else if (this.isSetup(line, last)) kind = 'setup';
+        else if (line.kind === 'fault' && SCRIPTED.includes(line.does)) kind = 'script';
         if (this.open.has(line)) kind = 'line';
         const flag = FLAGS[line.kind] ? FLAGS[line.kind](line) : 0;
         const top = Math.max(line.term, last ? last.top : 0);

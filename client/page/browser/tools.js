@@ -1,63 +1,60 @@
-// The tools of Play: what a click does, buttons that move all messages, strings to append, and a field for any command.
+// The tools of Play: Run, buttons that move all messages, what a click on a message does, strings to append, and a field
+// for any command.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, field, fixed, fold, form, make, say } = Page;
 
-  // The commands for a click on a node, on a dead node and on a message; and the same in words. `student`: the words
-  // for a student's nodes.
-  const CLICKS = {
-    'lets it happen': { up: 'timer', down: 'restart', message: 'deliver', words: 'A node: its timer fires. A message: it arrives.', student: 'A node: its time passes until it calls another one. A message: it arrives.' },
-    'breaks it': { up: 'crash', down: 'restart', message: 'drop', words: 'A node crashes, a message is lost, a line between two nodes is cut.' },
-    'doubles it': { up: 'timer', down: 'restart', message: 'duplicate', words: 'A message is there twice.' },
-  };
+  // The commands for a click on a message, and their buttons.
+  const CLICKS = { deliver: 'Deliver', drop: 'Drop, or cut a link', duplicate: 'Duplicate' };
 
   class Tools {
-    // `on.act(command)`: the reader wants this; `on.change()`: a click does something else now.
+    // `on.act(command)`: the reader wants this; `on.run()`: wants time to pass, or to stand still; `on.change()`: a
+    // click does something else now.
     constructor(pane, on) {
       this.on = on;
-      this.click = 'lets it happen';
+      this.click = 'deliver';
+      this.run = button('Run', on.run, 'main run');
+      this.lose = button('Drop all', () => on.act('drop *->*'));
       this.heal = button('Heal all', () => on.act('heal'));
-      this.lose = button('All are lost', () => on.act('drop *->*'));
       const all = make('div', 'line');
-      all.append(button('All messages arrive', () => on.act('deliver')), this.lose, button('Let it run 2 s', () => on.act('run 2s')), this.heal);
+      all.append(this.run, button('Deliver all', () => on.act('deliver')), this.lose, this.heal);
       const forms = make('div', 'forms');
       forms.append(this.appending(), this.typing(), this.list);
-      pane.append(this.clicks(), this.does, all, forms);
+      pane.append(all, this.clicks(), forms);
     }
 
     clicks() {
       const line = make('div', 'line');
       line.setAttribute('role', 'group');
-      line.setAttribute('aria-label', 'what a click does');
-      this.does = make('p', 'does');
-      const choose = (name) => {
-        this.click = name;
-        say(this.does, (this.file && CLICKS[name].student) || CLICKS[name].words);
-        ways.forEach((one, n) => one.setAttribute('aria-pressed', String(names[n] === name)));
-      };
+      line.setAttribute('aria-label', 'what a click on a message does');
       const names = Object.keys(CLICKS);
-      const ways = names.map((name) => button(name, () => { choose(name); this.on.change(); }));
-      line.append(make('span', 'what', 'a click'), ...ways);
-      choose(this.click);
+      const ways = names.map((name) => button(CLICKS[name], () => { this.click = name; mark(); this.on.change(); }));
+      const mark = () => ways.forEach((one, n) => one.setAttribute('aria-pressed', String(names[n] === this.click)));
+      line.append(make('span', 'hint', 'Click a message to:'), ...ways);
+      mark();
       // Offers only what these nodes can do.
-      this.offer = (can) => {
-        choose(this.click);
-        names.forEach((name, n) => { ways[n].hidden = !can(CLICKS[name].message); });
-      };
+      this.offer = (can) => names.forEach((name, n) => { ways[n].hidden = !can(name); });
       return line;
     }
 
     appending() {
-      const text = field('the string to append', 'a string', { maxLength: 4000, value: 'SET 5' });
+      this.text = field('the string to append', 'a string');
+      this.suggested = '';
       this.node = fixed(make('select'));
-      this.node.setAttribute('aria-label', 'the node that a client asks');
-      // The leader is chosen until the reader chooses another node.
+      this.node.setAttribute('aria-label', 'the node that receives the request');
+      // The reader's choice of a node counts for one request.
       this.node.addEventListener('change', () => { this.chosen = true; });
-      return form([text, 'at', this.node], make('button', '', 'Append'), () => { if (text.value) this.on.act(`append ${this.node.value} "${text.value.replace(/["\\]/g, '\\$&')}"`); });
+      this.append = make('button', '', 'Append');
+      return form([this.text, 'to', this.node], this.append, async () => {
+        const { value } = this.text;
+        if (!value || !await this.on.act(`append ${this.node.value} "${value.replace(/["\\]/g, '\\$&')}"`)) return;
+        Object.assign(this, { suggested: value, chosen: false });
+        this.on.change();
+      });
     }
 
     typing() {
-      const input = field('a command, or a link', 'a command, or a link', { maxLength: 4000 });
+      const input = field('a command, or a link', 'a command or link');
       this.commands = make('dl');
       this.list = make('details');
       this.list.append(make('summary', '', 'All commands'), this.commands);
@@ -73,31 +70,37 @@
         event.preventDefault();
         this.on.act(text);
       });
-      return form([input], make('button', '', 'Do it'), submit);
+      return form([input], make('button', '', 'Execute'), submit);
     }
 
-    // `commands`: {usage, does}, all that the program knows. `file`: the student's file with these nodes, or null.
-    explain(commands, file) {
-      this.file = file;
+    // `commands`: {usage, does}, all that the program knows.
+    explain(commands) {
       this.list.hidden = commands.length === 0;
       this.offer((command) => !commands.length || commands.some(({ usage }) => usage.startsWith(command)));
       this.commands.replaceChildren(...commands.flatMap(({ usage, does }) => [fixed(make('dt', '', usage)), make('dd', '', does)]));
     }
 
-    // `waiting`: how many messages are under way.
-    show(state, waiting) {
-      const { nodes } = state;
-      this.lose.disabled = waiting === 0;
-      if (this.node.options.length !== nodes.length) {
-        this.node.replaceChildren(...nodes.map(({ id }) => new Option(`node_${id}`, id)));
-        this.chosen = false;
-      }
-      const lead = fold.leader(state);
-      if (!this.chosen) this.node.value = lead ? lead.id : 1;
-      this.heal.disabled = !nodes.some((a) => nodes.some((b) => a !== b && fold.trouble(state, a.id, b.id)));
+    // Suggests a string that the story does not have yet, unless the reader has typed one.
+    suggest(story) {
+      const used = new Set(story.map((line) => /"(SET \d+)"$/.exec(line)?.[1]));
+      let number = 5;
+      while (used.has(`SET ${number}`)) number++;
+      if (this.text.value === this.suggested && this.suggested !== `SET ${number}`) this.text.value = `SET ${number}`;
+      this.suggested = `SET ${number}`;
     }
 
-    clicked(breaks) { return CLICKS[breaks ? 'breaks it' : this.click]; }
+    // `waiting`: how many messages are in flight.
+    show(state, waiting, isRunning) {
+      const { nodes } = state;
+      say(this.run, isRunning ? 'Pause' : 'Run');
+      this.lose.disabled = waiting === 0;
+      if (this.node.options.length !== nodes.length) this.node.replaceChildren(...nodes.map(({ id }) => new Option(`node_${id}`, id)));
+      nodes.forEach(({ up }, n) => { this.node.options[n].disabled = !up; });
+      const target = [this.chosen && nodes[this.node.value - 1], fold.leader(state), ...nodes].find((node) => node?.up);
+      if (target && this.node.value !== String(target.id)) this.node.value = target.id;
+      this.append.disabled = !target;
+      this.heal.disabled = !nodes.some((a) => nodes.some((b) => a !== b && fold.trouble(state, a.id, b.id)));
+    }
   }
 
   Object.assign(Page, { Tools });

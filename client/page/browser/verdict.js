@@ -21,10 +21,10 @@
   function unbroken({ error, unjudged, judged, of, lines, through, remark, lab }) {
     // `client columns --html` has a log in which lines are missing.
     if (error) return ['wait', error, error];
-    if (unjudged && some(unjudged)) return ['wait', `lines are missing, so this cannot be checked: ${unjudged[0]}`, ''];
-    const good = lab ? 'nothing contradicts the lab so far' : `all properties hold through ${through}`;
-    const words = (judged ? good : 'nothing to check yet') + (remark ? `; ${remark}` : '');
-    const source = lab ? '' : `${judged} of ${of} properties could be checked from ${lines} lines; client verify says the same`;
+    if (unjudged && some(unjudged)) return ['wait', `Lines are missing, so this cannot be checked: ${unjudged[0]}`, ''];
+    const good = lab ? 'No violation of the lab\'s rules so far' : 'No safety violation so far';
+    const words = (judged ? good : 'Nothing to check yet') + (remark ? `; ${remark}` : '');
+    const source = lab ? '' : `${judged} of ${of} properties checked in ${lines} lines, through ${through}, as by client verify`;
     return [judged && !remark ? 'good' : 'wait', words, source];
   }
 
@@ -32,10 +32,10 @@
    * The same in a few words, for a screen reader.
    * @param {Judged} judged
    */
-  function inShort({ broken, unjudged, lab }) {
-    if (some(broken)) return 'a property is broken';
-    if (some(unjudged)) return 'a property cannot be judged';
-    return lab ? 'nothing contradicts the lab so far' : 'all properties hold';
+  function inShort({ broken, unjudged }) {
+    if (some(broken)) return 'a property is violated';
+    if (some(unjudged)) return 'a property cannot be checked';
+    return 'no violation so far';
   }
 
   class Verdict {

@@ -2,8 +2,8 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, levels, make, meaning, say } = Page;
-  const STUDENT_HINT = 'Nothing moves unless you move it. Click a node: its own time passes until it calls another one. Then click a message: it arrives.';
-  const HINT = 'Nothing moves unless you move it. Click a node: its timer fires. Then click a message: it arrives.';
+  const STUDENT_HINT = 'Click the clock beside a node to let it run until it calls another node. Click a message to deliver it.';
+  const HINT = 'Click Run to let time pass, or the clock beside a node to make it time out. Click a message to deliver it.';
 
   // Words are `# a text`, `? a question | the right answer | a wrong one`, or `? a question` for the judge. `answer`:
   // what the reader chose; undefined: nothing yet; '': the story went on without an answer; null: this is not asked any
@@ -30,11 +30,13 @@
       this.broken.setAttribute('role', 'status');
       this.said = make('p', 'said');
       this.said.dir = 'auto';
+      [this.text, this.task] = [make('span'), make('b')];
+      this.said.append(this.text, this.task);
       this.said.setAttribute('aria-live', 'polite');
       this.reply = make('p');
       this.reply.setAttribute('aria-live', 'polite');
       this.answers = make('div', 'buttons');
-      this.go = button('Go on', () => on.go(), 'main');
+      this.go = button('Continue', () => on.go(), 'main');
       this.next = make('a', 'button');
       this.five = Object.assign(make('a', 'button', 'Five nodes, as in the paper'), { href: '#five-nodes' });
       this.branch = button('Try it', () => on.branch(this.story.branch), 'main');
@@ -83,6 +85,9 @@
     // The last words in the first `pos` lines.
     at(pos) { return this.all.findLast((one) => one.at < pos); }
 
+    // Is there an open question at this position? With `orNext`, the next words count, too.
+    asks(pos, orNext) { return [this.at(pos), orNext && this.all.find((one) => one.at >= pos)].some((one) => one?.asks && one.answer === undefined); }
+
     // The reader goes on without an answer.
     skip(seen) {
       const one = this.at(seen);
@@ -104,26 +109,26 @@
       this.key = key;
       const held = this.box.contains(document.activeElement);
       const free = !this.story && !this.all.length;
-      this.title.replaceChildren(...(this.story ? [make('b', '', this.story.title + (this.story.changed ? ', your way' : ''))] : []), this.home());
+      this.title.replaceChildren(...(this.story ? [make('b', '', this.story.title + (this.story.changed ? ' (modified)' : ''))] : []), this.home());
       // The reader's own commands may have changed the answer: then only the answer of the unchanged story is told.
       const past = this.story?.changed && one?.answers.length && one.answer !== undefined && pos > one.at + 1;
       const words = past ? `${one.words} The answer was: ${one.answers[0]}.` : one ? one.words : free ? this.hint : '';
-      say(this.said, (end && this.goal?.lesson) || words);
+      const [, text, goal = ''] = /^(.*?)(Goal: .*)?$/s.exec((end && this.goal?.lesson) || words);
+      say(this.text, text);
+      say(this.task, goal);
       say(this.broken, broken.length ? `✗ ${broken.length > 1 ? `${broken.length} claims do not hold. The last` : 'This claim does not hold'}: ${broken.at(-1).line.words}` : '');
       const [choices, replies] = [this.choices(one), past ? [] : this.replies(one)];
       this.reply.replaceChildren(...(free && !end ? levels.earlier(this.on) : this.goal && !choices.length && !replies.length ? levels.score(this.goal, end, this.on) : replies));
       const { next, branch } = this.story || {};
       this.answers.replaceChildren(...choices);
       this.branch.hidden = !branch || !end;
-      // While a question is open, the text below the logs is hidden: it could give the answer.
-      document.body.classList.toggle('asks', choices.length > 0);
       this.go.hidden = free || end || Boolean(this.goal);
-      this.go.textContent = playing ? 'Pause' : 'Go on';
+      this.go.textContent = playing ? 'Pause' : 'Continue';
       // While a question is open, its answers are the main buttons.
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
       this.next.classList.toggle('main', Boolean(this.goal));
-      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next: ${next.title}` });
+      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${this.goal ? 'level' : 'story'}: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;
       if (held && !(this.box.contains(at) && at.getClientRects().length)) (this.go.hidden ? this.next : this.go).focus();
@@ -139,7 +144,7 @@
     choices(one) {
       if (!one || !one.asks || one.answer !== undefined) return [];
       if (one.answers.length) return [...one.answers].sort().map((answer) => button(answer, () => this.choose(one, answer)));
-      return [button('What does the judge say?', () => { one.answer = null; this.on.judge(); })];
+      return [button('Show the safety check', () => { one.answer = null; this.on.judge(); })];
     }
 
     // Was the last answer right? The reply also stays beside the next text of the story.
@@ -147,8 +152,8 @@
       const asked = [one, this.all[this.all.indexOf(one) - 1]].find((question) => question?.answers.length && question.answer !== undefined);
       if (!asked) return [];
       const [right] = asked.answers;
-      if (asked.answer === right) return [make('span', 'right', `Right: ${right}.`)];
-      return [make('span', 'not', `${asked.answer ? 'No. ' : ''}The answer: ${right}.`)];
+      if (asked.answer === right) return [make('span', 'right', `Correct: ${right}.`)];
+      return [make('span', 'not', `${asked.answer ? 'Incorrect. ' : ''}The answer is: ${right}.`)];
     }
   }
 

@@ -63,9 +63,10 @@ pub use state::ClientAnswer;
 
 use crate::event::mark::Marker;
 use crate::event::{Event, Fact};
+use crate::raft::Raft;
 use crate::text::checksum::crc32;
 use crate::text::{TimeOfDay, shorten};
-use crate::types::NodeId;
+use crate::types::{NodeId, Persistent};
 use goal::{Goal, MAX_GOALS};
 use lifecycle::START_TIME;
 use network::MessageLog;
@@ -247,6 +248,22 @@ pub fn story(text: &str) -> PlayedStory {
     let holds = |claim: &Claim, lines| matches!(claim.check(run.claimable_lines(lines), &entries), Finding::Holds(_));
     run.score = Score::of(&goals, setup_moves, &move_counts, holds);
     run
+}
+
+/// A simulated cluster whose nodes can be inspected. Tests compare the web page's explanations with them.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct Inspector(VirtualCluster);
+
+impl Inspector {
+    pub fn execute(&mut self, instruction: &Instruction) -> Result<(), String> {
+        self.0.execute_instruction(instruction)
+    }
+
+    /// Returns each node's algorithm, unless the node is down, and its disk.
+    pub fn nodes(&self) -> impl Iterator<Item = (Option<&Raft>, &Persistent)> {
+        self.0.nodes.values().map(|node| (node.raft.as_ref(), &node.synced))
+    }
 }
 
 impl PlayedStory {

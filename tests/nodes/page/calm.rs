@@ -46,20 +46,21 @@ fn nothing_that_can_be_clicked_moves_by_itself() {
 
     browser
         .run("[...document.querySelectorAll('#pane-break button')].find(b => b.textContent === 'Partition').click()");
-    browser.wait("document.querySelector('#outcome').textContent.startsWith('choose the nodes')");
+    browser.wait("document.querySelector('#outcome').textContent.startsWith('Choose the nodes')");
     nothing_has_moved(&browser, "a message");
     for text in ["a", "b", "a long string that does not fit in its place, wherever that may be"] {
         send(&browser, text);
     }
     browser.wait("document.querySelectorAll('.sends .ok').length === 3");
     nothing_has_moved(&browser, "three strings");
+    click(&browser, "node_2: ");
     for node in [4, 2, 5] {
         lab.kill(node);
         browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
         nothing_has_moved(&browser, "a node is down");
     }
     send(&browser, "waits");
-    browser.wait(&says("Only 2 of 5 nodes run: no majority"));
+    browser.wait(&says("Only 2 of 5 nodes are up."));
     nothing_has_moved(&browser, "no majority");
     cable.cut();
     browser.wait("!document.querySelector('#alert').hidden");
@@ -105,9 +106,10 @@ fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
         browser.open("about:blank");
         browser.block(blocked);
         browser.open(&web.url(1, page));
-        browser.wait("document.body.innerText.includes('tries again.')");
+        browser.wait("/tries again|Reconnecting/.test(document.body.innerText)");
         browser.block(&[]);
-        browser.wait("!document.body.innerText.includes('tries again.') && document.querySelector('#ring .node')");
+        browser
+            .wait("!/tries again|Reconnecting/.test(document.body.innerText) && document.querySelector('#ring .node')");
         assert_eq!(browser.value("getComputedStyle(document.body).display"), "grid", "{blocked:?}");
     }
 }
@@ -264,7 +266,7 @@ fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
     browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
     browser.wait("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
-    browser.run("left = 0; document.querySelector('[data-node=\"1\"]').dispatchEvent(new Event('click'))");
+    browser.run("left = 0; document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
     browser.wait("document.querySelectorAll('.message').length === 2");
     browser.run("left = 100");
     browser.wait("location.hash === '#story.lab.3..timer.1'");

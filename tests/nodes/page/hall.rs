@@ -2,14 +2,14 @@
 
 use super::*;
 
-/// What is not whole on the first screen: the ring, the log of each node, and each text and each button of the
+/// What is not whole on the first screen: the ring, the sentence, the log of each node, and each text and each button of the
 /// story.
 const CUT: &str = "(() => {
     const box = (at) => at.getBoundingClientRect();
     const [top, bottom] = [box(document.querySelector('header')).bottom, box(document.querySelector('footer')).top];
     const seen = ({ left, right, ...at }) => left >= 0 && right <= innerWidth && at.top >= top && at.bottom <= bottom;
-    const drawn = [...document.querySelectorAll('#ring :is(.disc, .name, .note, .dot)')];
-    const said = [...document.querySelectorAll('#story :is(b, p, a, button), #logs tbody th')].filter((at) => at.getClientRects().length);
+    const drawn = [...document.querySelectorAll('#ring :is(.disc, .name, .note, .dot)')].filter((at) => at.getClientRects().length);
+    const said = [...document.querySelectorAll('#story :is(b, p, a, button), #caption, #logs tbody th')].filter((at) => at.getClientRects().length);
     const cut = [...drawn, ...said].filter((at) => !seen(box(at).toJSON())).map((at) => at.textContent || 'a disc');
     const boxes = [document.querySelector('#story'), document.querySelector('#story .middle')];
     const scroll = boxes.some((at) => at.scrollHeight > at.clientHeight || at.scrollWidth > at.clientWidth);

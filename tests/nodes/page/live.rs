@@ -44,43 +44,54 @@ fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
     browser.wait("Page.fold.leader(Page.run.state()).commit > 1");
     let new = leader(&browser);
     let voter = 6 - old - new;
-    browser.wait(&says(&format!("s before that of node_{voter}.")));
+    browser
+        .wait(&says(&format!("itself and node_{voter}. Its random election timeout expired first; node_{voter} had")));
     has_in_order(
         &steps(&browser),
         &[
-            &format!("Before: node_{old} leads term"),
+            &format!("Before: node_{old} is the leader of term"),
             &format!("The leader, node_{old}, stopped."),
-            &format!("node_{new} got no heartbeat"),
-            "s before its own timer would have fired.",
+            &format!("node_{new} timed out"),
+            "s before its own election timeout.",
             &format!("node_{voter} voted for node_{new}."),
             "2 of 3 votes: a majority",
             &format!("node_{new} became the leader"),
-            "committed the empty entry",
+            "committed the no-op",
         ],
     );
 
     // It goes on by itself, with the signs of Play on its messages, and then the page is live again.
     send(&browser, "SET 7");
-    browser.wait(&says("\"SET 7\" is committed: 2 of 3 nodes have it."));
+    browser.wait(&says("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
     browser.wait("[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2");
     click(&browser, "See it again, slowly");
     browser.wait("document.querySelector('.flight')?.textContent === '+'");
     browser.wait(&says("committed \"SET 7\"."));
-    browser.wait(&format!("Page.run.view.pos === null && {}", says("is committed: 2 of 3")));
+    browser.wait(&format!("Page.run.view.pos === null && {}", says("it is on 2 of 3")));
 
-    // With the keyboard: Enter leads from the node to its buttons, and Escape back.
+    // With the keyboard: Enter leads from the node to its buttons, and an action or Escape back.
     lab.kill(old);
     lab.start_node(old);
-    browser.wait(&says(&format!("node_{old} started.")));
+    browser.wait(&says(&format!("node_{old} restarted with its log. commitIndex is not saved")));
     let node = format!("document.querySelector('[data-node=\"{old}\"]')");
     browser.run(&format!("{node}.focus()"));
     browser.press(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
-    browser.wait(&says(&format!("node_{old} is cut off from the others.")));
-    assert_eq!(browser.value("document.activeElement.textContent"), "Reconnect");
+    let is_closed = format!("document.activeElement === {node} && document.querySelector('#selection').hidden");
+    browser.wait(&format!("{is_closed} && {}", says(&format!("node_{old} is cut off from the others."))));
     browser.press(ENTER);
-    browser.wait(&says("All links work."));
+    browser.wait(&says(&format!("node_{old} is a ")));
     browser.press(ESCAPE);
-    browser.wait(&format!("document.activeElement === {node} && document.querySelector('#selection').hidden"));
+    browser.wait(&is_closed);
+
+    // Reconnect leaves another node cut off.
+    for (node, action) in [(voter, "Cut off"), (old, "Reconnect")] {
+        click(&browser, &format!("node_{node}: "));
+        click(&browser, action);
+        let is_isolated = |node| format!("Page.run.tape.head.nodes[{node} - 1].isolated");
+        browser.wait(&format!("selection.hidden && {} === {}", is_isolated(node), action == "Cut off"));
+    }
+    browser.wait("document.querySelectorAll('#ring .link.cut').length === 2");
+    assert!(lab.ask(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
     is_clean(&browser);
 }
 
@@ -95,42 +106,58 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
     let split_steps = [
         "node_1 is cut off",
         "node_2 and node_3 started elections in term 2. Each voted for itself.",
-        "did not vote",
+        "denied",
         "A split vote",
     ];
     for (story, sentence, parts) in [
-        (format!("{led}crash 1\nrun 1s"), "The leader, node_1, stopped.", &["Before: node_1 leads", "timers"][..]),
-        (format!("{led}crash 3\nrun 1s"), "node_3 stopped. node_1 leads term 1.", &["still a majority"]),
+        (
+            format!("{led}crash 1\nrun 1s"),
+            "The leader, node_1, stopped.",
+            &["Before: node_1 is the leader", "timeouts"][..],
+        ),
+        (format!("{led}crash 3\nrun 1s"), "node_3 stopped. node_1 is the leader of term 1.", &["still a majority"]),
         (
             format!("{led}partition 1 | 2 | 3\nrun 30s"),
-            "All links are cut. No node can reach a majority",
-            &["Before: node_1 leads term 1.", "All links are cut."],
+            "node_1 stepped down: it had no reply from a majority for 6.0 s. No node can reach a majority",
+            &["Before: node_1 is the leader of term 1.", "All links are cut."],
         ),
         (
             format!("{led}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
-            "node_3 started. node_1 leads term 1.",
-            &["node_3 started again", "copied the entries that it lacked, up to index 3"],
+            "so it learned it again from a leader. node_1 is the leader of term 1.",
+            &["node_3 restarted", "received the entries that it lacked, up to index 3"],
         ),
+        (
+            format!("{led}cut 1->2\nrun 12s"),
+            "node_3 denied node_2 its pre-vote: it had heard from the leader, node_1, ",
+            &["node_2 retried the pre-vote.", "node_3 denied node_2"],
+        ),
+        (format!("{split}heal\nrun 3s"), "Split vote in term 2", &split_steps),
         (split.to_string(), "Split vote in term 2: node_2 and node_3", &split_steps),
         (
             format!("{split}timer 3\ndeliver"),
-            "node_3 was elected leader of term 3, with its own vote and that of node_2.",
+            "node_3 was elected leader of term 3 by 2 of 3 nodes: itself and node_2.",
             &[&split_steps[..], &["node_2 voted for node_3", "node_3 became the leader of term 3"]].concat(),
         ),
         (
             format!("{led}crash 2 3\nappend 1 \"a\"\ndeliver"),
-            "\"a\" is not committed: it is on 1 of 3 nodes, and needs 2.",
-            &["node_1 wrote \"a\"", "It is not committed. Only 1 of 3"],
+            "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2.",
+            &["node_1 appended \"a\"", "It is not committed. Only 1 of 3"],
         ),
         (
             format!("{led}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
-            "node_1 removed its uncommitted entry \"a\"",
-            &["node_1 wrote \"a\"", "node_2 became the leader", "All links work", "node_1 removed", "node_1 copied"],
+            "Entry 2 (\"a\") was never committed: only node_1 had it. node_2, the leader of term 2, overwrote it.",
+            &[
+                "node_1 appended \"a\"",
+                "node_2 became the leader",
+                "All links work",
+                "node_1 deleted",
+                "node_1 appended",
+            ],
         ),
         (
             format!("{led}partition 1 | 2 3\nappend 1 a\nappend 1 b\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
-            "node_1 removed 2 uncommitted entries (\"a\", \"b\")",
-            &["node_1 removed its entries from index 2 on (\"a\", \"b\")"],
+            "Entry 2 (\"a\") was never committed",
+            &["node_1 deleted its entries from index 2 on (\"a\", \"b\")"],
         ),
     ] {
         let log = folder.path().join("run.log");
@@ -159,9 +186,9 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
             { at: 2, node: 1, term: 1, role: 'LEADER', kind: 'fault', does: 'crash' },
             { at: 2, node: 0, kind: 'webLost', peer: 1, down: true }]);
-        return Page.lastEvent(tape, 3, tape.head).words(tape.head);
+        return Page.headline(tape.head, Page.lastEvent(tape, 3, tape.head), null);
     })(new Page.Tape())";
-    assert_eq!(browser.value(crash), "The leader, node_1, stopped. No node runs.");
+    assert_eq!(browser.value(crash), "The leader, node_1, stopped. No node is up.");
     // Heartbeats do not split the fold of a busy run.
     browser.run(
         "Page.busy = new Page.Tape();
@@ -182,7 +209,7 @@ fn the_time_since_a_crash_does_not_begin_when_the_page_opens() {
     browser.wait(&format!("{seconds} >= 4"));
     browser.open("about:blank");
     browser.open(&web.url(1, "/"));
-    browser.wait(&says("No node runs."));
+    browser.wait(&says("No node is up."));
     assert_eq!(browser.value(&format!("{seconds} >= 3.5")), "true");
 }
 
@@ -223,6 +250,6 @@ fn under_load_the_page_skips_lines_says_so_and_accuses_nobody() {
     browser.wait("Page.run.tape.rows.some(row => row.skipped > 0)");
     assert_eq!(browser.value("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
     let end = browser.value("Page.clock(Page.run.tape.head.at)");
-    let through = "document.getElementById('verdict').textContent.split('all properties hold through ')[1]";
+    let through = "document.querySelector('#verdict.good .words').title.split('through ')[1]";
     browser.wait(&format!("{through} >= '{end}'"));
 }

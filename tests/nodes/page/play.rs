@@ -13,7 +13,7 @@ pub const STORY: &str = "document.querySelector('#story').innerText";
 const MENU: &str = "document.querySelector('#menu').innerText";
 
 /// The page of `client play`, with this story on it.
-fn open_story(browser: &Browser, story: &str) -> Client {
+pub fn open_story(browser: &Browser, story: &str) -> Client {
     let (client, url) = Client::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url.replace("#start", story));
     browser.wait("document.querySelector('#ring .node')");
@@ -57,12 +57,12 @@ fn stops_with(browser: &Browser, words: &str) {
 fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
     let Some(browser) = Browser::start() else { return };
     let _client = open_story(&browser, "#start");
-    assert!(browser.value(STORY).contains("Nothing moves unless you move it."));
+    assert!(browser.value(STORY).contains("Click Run to let time pass"));
     assert_eq!(browser.value("document.querySelector('#other').hidden"), "true", "there is no run to go back to");
-    for words in ["Figure 8", "Lost request", "Two of five", "Make a node delete an entry", "Find the bug"] {
+    for words in ["Figure 8", "Lost request", "Two of five", "make a node delete a log entry", "Find the bug"] {
         assert!(browser.value(MENU).contains(words), "{words}");
     }
-    click(&browser, "node_1: follower");
+    click(&browser, "Time out node_1");
     browser.wait(&signs("??"));
     assert_eq!(browser.value("document.querySelector('#menu').checkVisibility()"), "false");
     let arrows = "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
@@ -70,7 +70,7 @@ fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
     click(&browser, "node_1 to node_2");
     browser.wait(&signs("?✓"));
     assert_eq!(browser.value("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
-    click(&browser, "All messages arrive");
+    click(&browser, "Deliver all");
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
     browser.wait(&signs("++"));
@@ -78,8 +78,8 @@ fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
     assert!(browser.value("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
     // A link to this moment leaves out what comes later.
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
-    click(&browser, "Keep");
-    click(&browser, "A link to this moment");
+    click(&browser, "Save");
+    click(&browser, "Copy a link to this moment");
     browser.wait(
         "document.querySelector('#pane-keep .outcome').textContent.endsWith('#story.lab.3..timer.1..deliver.1-to-2..deliver')",
     );
@@ -106,6 +106,7 @@ fn a_story_is_played_by_keyboard_alone_and_its_question_does_not_give_the_answer
         "false"
     );
     assert_eq!(browser.value("Page.run.tape.lines.at(-1).words"), "? Who wins?");
+    assert_eq!(browser.value("document.querySelector('#caption').innerText"), "");
     assert_eq!(browser.value("document.body.innerHTML.includes('| nobody')"), "false");
     assert_eq!(
         browser.value("[...document.querySelectorAll('#story .buttons button')].map(b => b.textContent).join()"),
@@ -114,29 +115,29 @@ fn a_story_is_played_by_keyboard_alone_and_its_question_does_not_give_the_answer
     tab_to(&browser, "node_1");
     browser.press(ENTER);
     stops_with(&browser, "Each has voted for itself.");
-    assert!(browser.value(STORY).contains("No. The answer: nobody yet."));
+    assert!(browser.value(STORY).contains("Incorrect. The answer is: nobody yet."));
     is_readable(&browser);
     let nameless =
         browser.accessible().into_iter().find(|(role, name)| ACTS.contains(&&**role) && name.trim().is_empty());
     assert_eq!(nameless, None);
     // The keyboard is where the answers were, at the button that goes on.
-    assert_eq!(browser.value("document.activeElement.textContent"), "Go on");
+    assert_eq!(browser.value("document.activeElement.textContent"), "Continue");
     browser.press(SPACE);
     browser.wait("!Page.run.player.playing && Page.fold.leader(Page.run.state())?.id === 3");
 
     // From here on by hand. Where a message is gone, the next Enter is for the next one.
-    tab_to(&browser, "node_3: leader");
+    tab_to(&browser, "Heartbeat from node_3");
     browser.press(ENTER);
     browser.wait(&signs("♥♥"));
     tab_to(&browser, "node_3 to node_1");
     browser.press(ENTER);
     browser.wait(&signs("♥✓"));
-    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_3 to node_2: I lead");
+    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_3 to node_2: heartbeat, term 2");
     browser.press(DELETE);
     browser.wait(&signs("✓"));
     assert!(browser.value("location.hash").ends_with("..timer.3..deliver.3-to-1..drop.3-to-2"));
-    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_1 to node_3: I have them");
-    tab_to(&browser, "breaks it");
+    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_1 to node_3: acknowledgement, term 2");
+    tab_to(&browser, "Drop, or cut");
     browser.press(ENTER);
     tab_to(&browser, "cut the link between node_1 and node_2");
     browser.press(ENTER);
@@ -155,7 +156,7 @@ fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins
     is_readable(&browser);
     let bottom = |selector: &str| format!("document.querySelector('{selector}').getBoundingClientRect().bottom");
     let mut stops = 0;
-    while browser.value(&format!("{STORY}.includes('Next: ')")) == "false" {
+    while browser.value(&format!("{STORY}.includes('Next story: ')")) == "false" {
         let seen = format!("scrollY === 0 && {} < {}", bottom("#ring"), "document.querySelector('footer').offsetTop");
         assert_eq!(browser.value(&seen), "true", "stop {stops}: the words or the ring are out of sight");
         assert_eq!(browser.value("document.documentElement.scrollWidth"), "360");
@@ -167,41 +168,42 @@ fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins
         );
         browser.run("Page.stop = Page.run.view.pos");
         let asks = browser.value("Boolean(document.querySelector('#story .buttons button'))") == "true";
-        click(&browser, if asks { "no, it is of term 2" } else { "Go on" });
+        click(&browser, if asks { "no, it is from an earlier term" } else { "Continue" });
         browser.wait("!Page.run.player.playing && Page.run.view.pos > Page.stop");
         stops += 1;
     }
     assert_eq!(stops, 6);
+    assert_eq!(browser.value("document.querySelector('#logs .lost').title"), "2@2 no-op");
     // (d): the entry that was on a majority is gone.
     let kept = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
     assert_eq!(browser.value(kept), "3,3,3,3");
-    assert!(browser.value(STORY).contains("Next: "));
+    assert!(browser.value(STORY).contains("Next story: "));
     click(&browser, "Try it");
-    browser.wait(&format!("{STORY}.includes('(e) The entry of term 4 reached a majority')"));
+    browser.wait(&format!("{STORY}.includes('(e) ')"));
     assert_eq!(browser.value(kept), "2,2,2,3");
     browser.run("history.back()");
     browser.wait(&format!("location.hash === '#figure8' && {kept} === '3,3,3,3'"));
     // A finger needs 24 px.
-    click(&browser, "node_5: leader");
-    browser.wait("document.querySelector('.touch')?.getBoundingClientRect().width >= 24");
+    click(&browser, "Heartbeat from node_5");
+    browser.wait("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
 
     // The same story up to (b); there node_5 stands for election and not node_1.
     browser.run("history.back()");
     browser.wait("location.hash === '#figure8' && Page.run.view.pos === Page.run.tape.lines.length");
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.words?.startsWith('# (b)')))");
-    click(&browser, "node_3: follower");
-    browser.wait(&format!("{STORY}.includes('your way') && Page.run.tape.lines.at(-1).node === 3"));
+    click(&browser, "Time out node_3");
+    browser.wait(&format!("{STORY}.includes('(modified)') && Page.run.tape.lines.at(-1).node === 3"));
     let hash = browser.value("location.hash");
     assert!(hash.ends_with("..timer.3") && hash.contains("_28b_29") && !hash.contains("Is.it.committed"), "{hash}");
     browser.run("history.back()");
-    browser.wait(&format!("location.hash === '#figure8' && {STORY}.includes('(b) node_5 had')"));
+    browser.wait(&format!("location.hash === '#figure8' && {STORY}.includes('(b) node_5 has crashed')"));
 
     // (e): the question is answered, though the log has changed since.
     let question = "Page.run.tape.lines.find(l => l.words?.startsWith('? (c)'))";
     browser.wait(question);
     browser.run(&format!("Page.run.lookAt({question})"));
-    click(&browser, "All messages arrive");
-    browser.wait(&format!("{STORY}.includes('Is it committed? The answer was: no, it is of term 2')"));
+    click(&browser, "Deliver all");
+    browser.wait(&format!("{STORY}.includes('Is it committed? The answer was: no, it is from an earlier term')"));
     assert_eq!(browser.value("Page.run.state().nodes[0].commit"), "3");
     is_clean(&browser);
 }
@@ -245,11 +247,11 @@ fn the_exercises_of_the_course_stop_where_it_asks_for_a_screenshot() {
     // Question 2 by hand.
     click(&browser, "Five nodes, as in the paper");
     browser.wait("Page.run.state().nodes.length === 5");
-    for name in ["node_1: follower", "All messages arrive", "Append"] {
+    for name in ["Time out node_1", "Deliver all", "Append"] {
         click(&browser, name);
     }
     browser.wait(&signs("++++"));
-    for name in ["All are lost", "breaks it", "node_1: leader"] {
+    for name in ["Drop all", "node_1: leader", "Stop"] {
         click(&browser, name);
     }
     browser.wait(&format!("{logs} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}", signs("")));
@@ -267,7 +269,7 @@ fn the_judge_waits_until_the_reader_asks_and_then_shows_the_lines() {
     );
     assert_eq!(browser.value("document.querySelectorAll('#ladder .broken').length"), "0");
     is_readable(&browser);
-    click(&browser, "What does the judge say?");
+    click(&browser, "Show the safety check");
     browser.wait("document.querySelector('#verdict.bad')?.checkVisibility({visibilityProperty: true})");
     browser.wait("document.querySelector('#ladder tr.focus.broken')");
     browser.wait("document.querySelector('#detail').textContent.includes('It contradicts')");
@@ -280,18 +282,19 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
     let _client = open_story(&browser, "#levels");
     let verdict = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
     click(&browser, "4. Twins");
-    browser.wait(&format!("{STORY}.includes('Give one term two leaders')"));
+    browser.wait(&format!("{STORY}.includes('Goal: elect two leaders')"));
     assert_eq!(browser.value(verdict), "false", "the judge would name the broken rule");
     // The number is no help before the goal is reached.
     assert_eq!(browser.value("document.querySelector('#ladder').innerText.includes('goal 6')"), "false");
     for node in ["node_1", "node_2", "node_3"] {
-        click(&browser, &format!("{node}: follower"));
+        click(&browser, &format!("Time out {node}"));
     }
     browser.wait(&format!("{STORY}.includes('3 moves so far.')"));
     let lesson = format!("{STORY}.includes('The bug: a node votes twice in one term.')");
     assert_eq!(browser.value(&lesson), "false");
-    click(&browser, "All messages arrive");
-    browser.wait(&format!("/Done with .* moves. It can be done with 6./.test({STORY})"));
+    browser.wait(&says("Several candidates in term 1"));
+    click(&browser, "Deliver all");
+    browser.wait(&format!("/Solved in .* moves. The minimum is 6./.test({STORY})"));
     browser.wait(verdict);
     browser.wait(&lesson);
     is_readable(&browser);
@@ -303,9 +306,9 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
     click(&browser, "Undo");
     browser.wait(&format!("{STORY}.includes('2 moves so far.')"));
     browser.run("Page.run.step(-1)");
-    click(&browser, "Back to the last one");
+    click(&browser, "Go to the end");
     click(&browser, "Start again");
-    browser.wait(&format!("!{STORY}.includes('so far') && {STORY}.includes('Give one term two leaders')"));
+    browser.wait(&format!("!{STORY}.includes('so far') && {STORY}.includes('Goal: elect two leaders')"));
     click(&browser, "all levels");
     browser.wait(&format!("/Twins ✓ \\d+ moves/.test({MENU})"));
     assert_eq!(browser.value(&format!("{MENU}.match(/✓/g).length")), "1");
@@ -322,7 +325,7 @@ fn a_link_that_is_wrong_says_where_and_no_text_of_a_link_is_markup() {
     browser.wait(&format!("{STORY}.includes('line 3, \"frobnicate\": unknown command')"));
     // What stands before it is there, and goes on.
     browser.wait(&signs("??"));
-    click(&browser, "All messages arrive");
+    click(&browser, "Deliver all");
     browser.wait(&format!("Page.fold.leader(Page.run.state()) && !{STORY}.includes('frobnicate')"));
     assert_eq!(browser.value("location.hash"), "#story.lab.3..timer.1..deliver");
 
@@ -360,7 +363,7 @@ fn a_claim_is_a_tick_or_a_cross_and_leads_to_the_line_that_decides_it() {
     // It stands far above them.
     let in_sight = "[...document.querySelectorAll('#ladder tr.decides')].some(row => {
         const [line, ladder] = [row, document.querySelector('#ladder')].map(one => one.getBoundingClientRect());
-        return row.textContent.includes('is the leader') && line.top > ladder.top && line.bottom < ladder.bottom;
+        return row.textContent.includes('becomes leader') && line.top > ladder.top && line.bottom < ladder.bottom;
     })";
     browser.run("document.querySelector('#ladder .k-claim').click()");
     browser.wait(in_sight);
@@ -374,7 +377,7 @@ fn a_claim_is_a_tick_or_a_cross_and_leads_to_the_line_that_decides_it() {
         .wait("document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')");
 
     // What the reader does next comes after the claim.
-    click(&browser, "All messages arrive");
+    click(&browser, "Deliver all");
     browser.wait("location.hash.endsWith('..never.1_3A.LEADER.STATE..deliver')");
     is_clean(&browser);
 }
@@ -446,7 +449,7 @@ fn one_click_leads_from_the_live_run_to_a_story_and_one_back() {
     let Some((_lab, web, browser)) = open_page() else { return };
     let mode = |mode: &str| format!("globalThis.Page?.run && document.querySelector('#mode').textContent === '{mode}'");
     click(&browser, "Play it yourself");
-    browser.wait(&format!("globalThis.Page?.run && {STORY}.includes('Nothing moves unless you move it.')"));
+    browser.wait(&format!("globalThis.Page?.run && {STORY}.includes('Click Run to let time pass')"));
     browser.wait("Page.run.state().nodes.length === 3");
     click(&browser, "Back to the live run");
     browser.wait(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode("live")));

@@ -24,7 +24,7 @@ fn a_saved_run_opens_from_the_disk_and_shows_the_same_and_so_does_a_replay() {
     browser.open(&format!("file://{}", path.display()));
     browser.wait("globalThis.Page?.run && document.querySelector('#mode').textContent === 'saved run'");
     assert_eq!(browser.value(&format!("JSON.stringify({printed})")), shown);
-    assert!(browser.value("document.querySelector('#verdict').textContent").contains("all properties hold"));
+    assert!(browser.value("document.querySelector('#verdict').textContent").contains("No safety violation"));
     assert!(browser.console().is_empty());
 
     // The same lines as a log, replayed.
@@ -173,9 +173,9 @@ fn a_run_of_five_nodes_fits_a_laptop_and_its_lines_are_shown_and_explained_as_th
     }
     let arguments = ["columns", log.to_str().unwrap(), "--html", columns.to_str().unwrap()];
     assert!(Command::new(program("client")).args(arguments).output().unwrap().status.success());
-    // The page of `client columns` shows the same from the beginning, and prints every row.
+    // The page of `client columns` shows the nodes and the lines at the same moment, the last, and prints every row.
     browser.open(&format!("file://{}", columns.display()));
-    browser.wait("document.querySelector('#ladder tbody tr').innerText.includes('starts')");
+    browser.wait("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
     // The changed lines have no right mark.
     browser.wait("document.querySelector('#verdict .words').textContent.includes('INCOMPLETE')");
     browser.run("dispatchEvent(new Event('beforeprint'))");
@@ -204,6 +204,6 @@ fn a_node_whose_name_does_not_resolve_is_unreachable_and_may_be_running() {
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");
     let notes = "[...document.querySelectorAll('.node')].map(node => node.textContent).join('|')";
     browser.wait(&format!("/node_2[^|]*down 1.*node_3[^|]*unreachable/.test({notes})"));
-    let trouble = browser.value("Page.sentences.trouble(Page.run.tape.head)");
+    let trouble = browser.value("Page.why.blocker(Page.run.tape.head)");
     assert!(trouble.starts_with("Only 1 of 3 nodes is reachable"), "{trouble}");
 }

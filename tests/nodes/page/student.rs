@@ -89,14 +89,15 @@ fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
     let rows = |words: &str| {
         format!("[...document.querySelectorAll('#ladder .text')].some(row => row.textContent === \"{words}\")")
     };
-    click(&browser, "node_1: follower");
+    click(&browser, "Time out node_1");
     browser.wait(&signs("??"));
     browser.wait(&rows("request_vote(1, 1)"));
     click(&browser, "node_1 to node_2");
     browser.wait(&signs("?✓"));
-    click(&browser, "All messages arrive");
+    click(&browser, "Deliver all");
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     assert!(browser.value("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
+    browser.wait(&says("node_1 was elected leader of term 1"));
     // The same story, on a text that votes for nobody.
     let refuses = good.replace("        return granted", "        return False");
     assert_ne!(refuses, good);
@@ -112,7 +113,7 @@ fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
     // A link of somebody else, whatever its port.
     browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
-    browser.wait(&format!("{STORY}.includes('Two nodes start an election in one term')"));
+    browser.wait(&format!("{STORY}.includes('when two nodes start an election in the same term')"));
     // A story of the exam opens where it is wrong.
     let twice = good.replace("        return granted", "        return True");
     assert_ne!(twice, good);

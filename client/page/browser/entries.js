@@ -1,0 +1,159 @@
+// Explains an entry of the logs: is it committed, what does it wait for, or where has it gone? why.js uses this, and
+// so does a click on an entry.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { fold, meaning, sentences } = Page;
+  const { clipped, names } = sentences;
+  /**
+   * @typedef {any} Node see fold.js
+   * @typedef {{i: number, t: number, w?: string}} Id the index, term and text of an entry. The text matters if a bug
+   * gives a term two leaders, because then two different entries can have the same index and term.
+   *
+   * A state of fold.js, with two optional members. `messages`: those in flight, if they are known. `factsOnly`: leave
+   * out what follows from the rules of Raft, because the nodes may have a bug, or the reader is to find it out.
+   * @typedef {any} State
+   */
+
+  // The messages that bring entries to a follower.
+  const ENTRIES = /^append-entries [^"]*entries=[1-9]|^install-snapshot /;
+
+  const needs = (/** @type {State} */ state) => Math.floor((state.size || state.nodes.length) / 2) + 1;
+  const rule = (/** @type {State} */ state, /** @type {string} */ words) => (state.factsOnly ? '' : words);
+  const ids = (/** @type {Node[]} */ nodes) => names(nodes.map(({ id }) => id));
+
+  /** @type {(state: State, from: Node, to: Node) => boolean} */
+  function isBlocked(state, from, to) {
+    const trouble = fold.trouble(state, from.id, to.id);
+    return trouble?.kind === 'cut' || trouble?.words === '100%';
+  }
+
+  /**
+   * Why a message has not got from one node to the other, or '' if no reason is known. `peer` is the one of them that
+   * the sentence names.
+   * @param {State} state
+   * @param {Node} peer
+   * @param {[Node, Node]} link
+   * @param {RegExp} kind matches the text of the message
+   */
+  function obstacle(state, peer, [from, to], kind) {
+    const term = new RegExp(`^\\S+ term=${(from === peer ? to : from).term} `);
+    const sent = state.messages?.find((/** @type {any} */ one) => one.from === from.id && one.to === to.id && kind.test(one.text) && term.test(one.text));
+    if (sent) return `${from === peer ? 'reply' : meaning.message(sent.text)[1]} in flight`;
+    if (!peer.up) return fold.absence(peer);
+    if (peer.pausedUntil > state.at) return 'paused';
+    if (isBlocked(state, from, to)) return 'link cut';
+    const trouble = fold.trouble(state, from.id, to.id);
+    return !trouble ? '' : trouble.kind === 'loss' ? 'link drops messages' : trouble.words === 'held' ? 'messages held' : 'link delayed';
+  }
+
+  /**
+   * `node_1 and node_3 (down), node_2 (link cut), node_4`
+   * @param {Node[]} nodes
+   * @param {(node: Node) => string} why
+   */
+  function grouped(nodes, why) {
+    const whys = nodes.map(why);
+    return [...new Set(whys)].sort((a, b) => Number(!a) - Number(!b)).map((one) => `${ids(nodes.filter((_, n) => whys[n] === one))}${one && ` (${one})`}`).join(', ');
+  }
+
+  /**
+   * The leader of the newest term, unless so many nodes are in later terms that it has no majority left.
+   * @param {State} state
+   * @returns {Node | undefined}
+   */
+  function currentLeader(state) {
+    const lead = fold.leader(state);
+    const later = state.nodes.filter((/** @type {Node} */ node) => node.term > lead?.term).length;
+    return state.student || state.nodes.length - later >= needs(state) ? lead : undefined;
+  }
+
+  /**
+   * The entry of this node that a reader waits for: its first uncommitted string, or else its last uncommitted no-op.
+   * @param {State} state
+   * @param {Node} node
+   * @returns {Required<Id> | undefined}
+   */
+  function uncommitted(state, node) {
+    const all = node.cells.map((/** @type {any} */ { t, w }, /** @type {number} */ n) => ({ i: node.first + n, t, w }));
+    const open = all.filter((/** @type {any} */ { i, t, w }) => w && i > node.commit && !fold.isCommitted(state, i, t));
+    return open.find((/** @type {any} */ { w }) => w.includes('"')) || open.at(-1);
+  }
+
+  /** @type {(state: State, id: Id) => Node[]} */
+  function holdersOf(state, { i, t, w }) {
+    return state.nodes.filter((/** @type {Node} */ node) => fold.holds(state, node, i, t) && (!w || (fold.cell(node, i)?.w || w) === w));
+  }
+
+  /**
+   * Names the nodes that lack an entry, and why.
+   * @param {State} state
+   * @param {Node[]} holders
+   */
+  function missing(state, holders) {
+    const lead = currentLeader(state);
+    const lacking = state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node));
+    const senders = holders.includes(lead) ? [lead] : holders.filter(({ up }) => up);
+    const why = (/** @type {Node} */ node) => {
+      const all = senders.map((sender) => obstacle(state, node, [sender, node], ENTRIES));
+      return !node.up ? fold.absence(node) : all.every((one) => one === all[0]) ? all[0] || '' : '';
+    };
+    return lacking.length ? ` Missing on ${grouped(lacking, why)}.` : '';
+  }
+
+  /**
+   * An entry that a leader has overwritten on at least one node.
+   * @param {State} state
+   * @param {any} fate see fold.js
+   * @param {string} subject
+   */
+  function overwritten(state, { i, t, w, line, had }, subject) {
+    const by = `${/node_\d+/.exec(line.why)}, the leader of term ${line.term}, overwrote it`;
+    if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
+    const holders = holdersOf(state, { i, t });
+    if (holders.length) return `${subject} is not committed: ${by}, and it remains only on ${ids(holders)}.`;
+    const copy = state.nodes.flatMap((/** @type {Node} */ node) => node.cells.flatMap((/** @type {any} */ cell, /** @type {number} */ n) => (cell.t > t && cell.w === w ? [node.first + n] : [])));
+    const next = !w.includes('"') ? '' : copy.length ? ` The same string was appended again, at index ${copy[0]}.` : rule(state, ' Send it again.');
+    return `${subject} was never committed${had.length < needs(state) ? ': only' : ', although'} ${names(had)} had it. ${by}.${next}`;
+  }
+
+  /**
+   * Why the leader has not committed an entry that is on a majority.
+   * @param {State} state
+   * @param {Id} id
+   * @param {Node} lead
+   * @param {Node[]} holders
+   */
+  function uncounted(state, { i, t }, lead, holders) {
+    if (t < lead.term) return `it is from term ${t}, and node_${lead.id} is the leader of term ${lead.term}.${rule(state, ' A leader commits such an entry only together with one from its own term (§5.4.2).')}`;
+    const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
+    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} has only just counted a majority.`;
+    const later = silent.some((node) => isBlocked(state, node, lead)) ? rule(state, ' A later leader can commit it with an entry from its own term.') : '';
+    return `node_${lead.id} has no acknowledgement from ${grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/))}.${later}`;
+  }
+
+  /**
+   * @param {State} state
+   * @param {Id} id
+   * @returns {string}
+   */
+  function explain(state, id) {
+    const { i, t } = id;
+    const [text, fate, lead, holders] = [id.w || fold.textOf(state, i, t), fold.fateOf(state, i, t), currentLeader(state), holdersOf(state, id)];
+    const subject = `Entry ${i}${text && ` (${clipped(text)})`}`;
+    const first = /^a retry, already applied as (\d+)@/.exec(fate?.skipped)?.[1];
+    if (first) return `${subject} is a client's retry of entry ${first}: it is in the log twice, but applied only once.`;
+    if (fate?.skipped) return `${subject} is committed, but has no effect: ${fate.skipped}.`;
+    const on = `on ${holders.length} of ${state.nodes.length} nodes`;
+    if (fate) return overwritten(state, fate, subject);
+    const hasRival = holdersOf(state, { i, t }).length > holders.length;
+    if (hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t)) return `${subject} is committed: it is ${on}.${missing(state, holders)}`;
+    // An entry without a text was appended before the first line, and may have been committed then.
+    const open = `${subject} is not ${text ? '' : 'known to be '}committed`;
+    if (lead && lead.term > t && !holders.includes(lead)) return `${open}: it is on ${ids(holders) || 'no node'}, but not on node_${lead.id}, the leader of term ${lead.term}.`;
+    if (holders.length < needs(state)) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
+    return `${open}: it is ${on}, but ${holders.includes(lead) ? uncounted(state, id, lead, holders) : 'no leader can commit it now.'}`;
+  }
+
+  const entries = { ENTRIES, currentLeader, explain, grouped, holdersOf, ids, needs, obstacle, rule, uncommitted };
+  Object.assign(Page, { entries });
+})();

@@ -1,0 +1,250 @@
+// Explains the state of the cluster, or of one node: why is there no leader, why was a vote denied, why is an entry not
+// committed? Each sentence is a function of the state. tests/nodes/page/why.js checks them against the nodes.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { entries, fold, sentences } = Page;
+  const { ENTRIES, currentLeader, explain, grouped, ids, needs, obstacle, rule, uncommitted } = entries;
+  /**
+   * @typedef {any} Node see fold.js
+   * @typedef {any} State see entries.js
+   */
+
+  /** @type {(...parts: unknown[]) => string} */
+  const join = (...parts) => parts.filter(Boolean).join(' ');
+  const upNodes = (/** @type {State} */ state) => /** @type {Node[]} */ (state.nodes).filter(({ up }) => up);
+  const isPre = (/** @type {Node} */ node) => node.role === 'PRE-CAND';
+  const isCandidate = (/** @type {Node} */ node) => isPre(node) || node.role === 'CANDIDATE';
+  const tally = (/** @type {Node} */ node) => `${Math.max(1, node.votes)} ${isPre(node) ? 'pre-vote' : 'vote'}${node.votes > 1 ? 's' : ''}`;
+  const steppedDown = (/** @type {Node | undefined} */ node) => node?.steppedDown && sentences.ofLine(node.steppedDown);
+
+  /**
+   * The nodes with which this one can exchange messages, and itself.
+   * @type {(state: State, node: Node) => Node[]}
+   */
+  const reach = (state, node) => upNodes(state).filter((peer) => peer === node || !sentences.isCut(state, node, peer));
+
+  /**
+   * The candidates and pre-candidates of the newest term that has any. The one that is closest to winning comes first.
+   * @param {State} state
+   */
+  function candidates(state) {
+    const all = upNodes(state).filter(isCandidate).sort((a, b) => b.term - a.term || Number(isPre(a)) - Number(isPre(b)) || b.votes - a.votes);
+    return all.filter(({ term }) => term === all[0].term);
+  }
+
+  /**
+   * The lines in which voters have denied this candidate their vote in its current round.
+   * @param {Node} node
+   * @returns {any[]}
+   */
+  const denials = (node) => (node.up && isCandidate(node) ? Object.values(node.ballots).filter((ballot) => ballot?.kind) : []);
+
+  /**
+   * Why a candidate has no reply from this peer, or ''.
+   * @type {(state: State, node: Node, peer: Node) => string}
+   */
+  function silence(state, node, peer) {
+    const request = isPre(node) ? 'pre-vote' : 'request-vote';
+    return obstacle(state, peer, [peer, node], new RegExp(`^${request}-reply `)) || obstacle(state, peer, [node, peer], new RegExp(`^${request} `));
+  }
+
+  /**
+   * How far a candidate has come, and which replies it lacks.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function candidacy(state, node) {
+    const role = isPre(node) ? `a pre-candidate: it asks whether it could win term ${node.term + 1}` : `a candidate in term ${node.term}`;
+    if (node.votes >= needs(state)) return `node_${node.id} is ${role}. It has ${tally(node)}, a majority.`;
+    const silent = state.student ? [] : state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
+    return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, silent.length && `No reply from ${grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer))}.`);
+  }
+
+  /**
+   * The nodes whose logs are up-to-date enough for the votes of a majority, if this candidate's is not (§5.4.1).
+   * @param {State} state
+   * @param {Node} candidate
+   */
+  function electable(state, candidate) {
+    const lastTerm = (/** @type {Node} */ node) => node.cells.at(-1)?.t ?? 0;
+    const isBehind = (/** @type {Node} */ a, /** @type {Node} */ b) => (lastTerm(a) - lastTerm(b) || fold.end(a) - fold.end(b)) < 0;
+    const wouldVote = (/** @type {Node} */ node) => reach(state, node).filter((voter) => !isBehind(node, voter));
+    const hasVoted = (/** @type {Node} */ voter) => candidate.ballots[voter.id] === true || (!reach(state, candidate).includes(voter) && silence(state, candidate, voter) === 'reply in flight');
+    const canWin = (/** @type {Node} */ node) => new Set([...wouldVote(node), ...(node === candidate ? state.nodes.filter(hasVoted) : [])]).size >= needs(state);
+    // If a snapshot has replaced a whole log, its last term is unknown.
+    const able = upNodes(state).some((node) => node.snap && !node.cells.length) ? [] : upNodes(state).filter(canWin);
+    if (!able.length || able.includes(candidate)) return '';
+    const paused = able.every(({ timerOff }) => timerOff) ? `, and ${able.length > 1 ? 'their timers are' : 'its timer is'} paused` : '';
+    return rule(state, `With these logs, only ${ids(able)} can win an election${paused}.`);
+  }
+
+  /**
+   * Several candidates in one term, none of which has a majority; or ''.
+   * @param {State} state
+   */
+  function splitVote(state) {
+    const rivals = candidates(state).filter((node) => !isPre(node));
+    if (rivals.length < 2 || rivals[0].votes >= needs(state) || currentLeader(state)?.term >= rivals[0].term) return '';
+    const [{ term }] = rivals;
+    const counts = [...new Set(rivals.map(tally))].map((votes) => {
+      const nodes = rivals.filter((node) => tally(node) === votes);
+      return `${ids(nodes)} ${nodes.length > 1 ? `have ${votes} each` : `has ${votes}`}`;
+    });
+    const isPending = (state.messages || []).some((/** @type {any} */ { text }) => text.startsWith('request-vote') && text.includes(` term=${term} `));
+    return join(
+      `${isPending ? 'Several candidates' : 'Split vote'} in term ${term}: ${counts.join(', ')}, and a candidate needs ${needs(state)}.`,
+      isPending ? 'Vote requests or replies are in flight.' : rule(state, 'A node votes only once per term. If nobody wins, a random election timeout starts the next term.'),
+    );
+  }
+
+  /**
+   * Why there is no leader, although a majority is up.
+   * @param {State} state
+   */
+  function noLeader(state) {
+    const [up, running] = [upNodes(state), candidates(state)];
+    const stepDown = steppedDown(up.filter((node) => node.steppedDown).sort((a, b) => b.steppedDown.n - a.steppedDown.n)[0]);
+    if (up.every((node) => reach(state, node).length < needs(state))) return join(stepDown, `No node can reach a majority of ${needs(state)} nodes, because links are cut.`);
+    // In a split vote, the candidates deny each other their votes. That is explained as a whole.
+    const split = splitVote(state);
+    const denial = running.flatMap(denials).find(({ why }) => !split || !why.startsWith('already voted'));
+    if (denial) {
+      const node = state.nodes[denial.peer - 1];
+      const status = node.votes < needs(state) && `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
+      return join(sentences.ofLine(denial), (denial.why.startsWith('its log') && electable(state, node)) || status);
+    }
+    if (split || running.length) return split || join(stepDown, candidacy(state, running[0]));
+    const old = fold.leader(state);
+    const [paused, waiting] = [up.filter(({ timerOff }) => timerOff), up.filter(({ missing }) => missing)];
+    return join(
+      stepDown, old ? `node_${old.id} still acts as the leader of term ${old.term}, but too many nodes are in a later term.` : 'There is no leader.',
+      waiting.length ? `${ids(waiting)} lost the committed entry ${waiting[0].missing}, and cannot start an election without it.`
+        : paused.length ? `Timers are paused on ${ids(paused)}.` : 'A follower starts an election when its election timeout expires.',
+    );
+  }
+
+  /**
+   * @param {State} state in which fewer than a majority are up
+   */
+  function noMajority(state) {
+    const [up, lead, [node]] = [upNodes(state), currentLeader(state), candidates(state)];
+    const word = state.nodes.some((/** @type {Node} */ one) => !one.up && fold.absence(one) !== 'down') ? 'reachable' : 'up';
+    if (!up.length) return `No node is ${word}.`;
+    const head = `Only ${up.length} of ${state.nodes.length} nodes ${up.length > 1 ? 'are' : 'is'} ${word}.`;
+    const entry = lead && uncommitted(state, lead);
+    if (lead) return join(head, entry ? explain(state, entry) : `node_${lead.id} is still the leader, but a commit needs ${needs(state)} nodes.`);
+    if (!node || node.votes >= needs(state)) return join(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
+    const result = isPre(node) ? `it starts no election, and stays in term ${node.term}` : node.preVote ? 'it cannot become the leader' : 'each timeout starts a new term';
+    // A node may have voted before it stopped.
+    const voters = state.nodes.filter((/** @type {Node} */ peer) => peer.up || node.ballots[peer.id] === true || silence(state, node, peer) === 'reply in flight');
+    return `${head} node_${node.id} has ${tally(node)} and needs ${needs(state)}${voters.length < needs(state) ? rule(state, `, so ${result}`) : ''}.`;
+  }
+
+  /**
+   * What keeps this leader from committing, or ''.
+   * @param {State} state
+   * @param {Node} lead
+   */
+  function stalled(state, lead) {
+    const [entry, head] = [uncommitted(state, lead), `node_${lead.id} is the leader of term ${lead.term}`];
+    if (lead.pausedUntil > state.at) return `${head}, but it is paused.`;
+    if (entry) return join(entry.w === 'no-op' && `${head}.`, explain(state, entry));
+    const near = reach(state, lead).filter((node) => node.pausedUntil <= state.at);
+    const why = (/** @type {Node} */ node) => (!node.up ? fold.absence(node) : node.pausedUntil > state.at ? 'paused' : 'link cut');
+    return near.length < needs(state) ? `${head}, but has no majority without ${grouped(state.nodes.filter((/** @type {Node} */ node) => !near.includes(node)), why)}.` : '';
+  }
+
+  /**
+   * Why the cluster commits nothing now; '' if nothing is in the way, or if the lines do not tell.
+   * @param {State} state
+   * @returns {string}
+   */
+  function blocker(state) {
+    if (upNodes(state).length < needs(state)) return noMajority(state);
+    if (upNodes(state).some((node) => !node.known || !node.heard)) return '';
+    const lead = currentLeader(state);
+    return lead ? stalled(state, lead) : noLeader(state);
+  }
+
+  /**
+   * An uncommitted string of this node that the leader does not have, or ''.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function stranded(state, node) {
+    const [lead, entry] = [currentLeader(state), uncommitted(state, node)];
+    return entry?.w.includes('"') && lead?.term > entry.t && !fold.holds(state, lead, entry.i, entry.t) ? explain(state, entry) : '';
+  }
+
+  /**
+   * What is worth explaining although the cluster works, or ''.
+   * @param {State} state
+   * @returns {string}
+   */
+  function aside(state) {
+    if (state.student) return '';
+    const [denial] = upNodes(state).flatMap(denials);
+    if (denial) return sentences.ofLine(denial);
+    const former = upNodes(state).find((node) => node.steppedDown);
+    if (former) return join(steppedDown(former), stranded(state, former));
+    const lost = state.nodes.map((/** @type {Node} */ node) => stranded(state, node)).find(Boolean);
+    // A candidate of an older term has lost its election, and learns that from the next heartbeat.
+    const node = candidates(state).find((one) => isPre(one) || one.term > currentLeader(state)?.term);
+    return lost || (state.notice && explain(state, state.notice)) || (node ? candidacy(state, node) : '');
+  }
+
+  /**
+   * Who the leader is, or what keeps the cluster from committing.
+   * @param {State} state
+   */
+  function status(state) {
+    const lead = fold.leader(state);
+    return blocker(state) || (lead ? `node_${lead.id} is the leader of term ${lead.term}.` : '');
+  }
+
+  /**
+   * How a follower's log differs from the leader's, or ''.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function lag(state, node) {
+    const lead = currentLeader(state);
+    const last = lead?.cells.at(-1);
+    if (last && !fold.holds(state, node, fold.end(lead), last.t)) {
+      const why = obstacle(state, node, [lead, node], ENTRIES);
+      return stranded(state, node) || `It lacks the leader's entry ${fold.end(lead)}${why && ` (${why})`}.`;
+    }
+    const next = fold.cell(node, node.commit + 1);
+    return next && fold.isCommitted(state, node.commit + 1, next.t) ? `Its commitIndex is ${node.commit}: it has not learned from a leader that entry ${node.commit + 1} is committed.` : '';
+  }
+
+  /**
+   * Explains one node.
+   * @param {State} state
+   * @param {Node} node
+   * @returns {string}
+   */
+  function ofNode(state, node) {
+    const name = `node_${node.id}`;
+    if (!node.up && fold.absence(node) !== 'down') return `${name} is unreachable, but may still be running.`;
+    if (!node.up) return join(`${name} is down.`, !state.student && rule(state, 'Its disk keeps currentTerm, votedFor and the log.'), stranded(state, node));
+    if (!node.known || !node.heard) return `The page receives no log output from ${name}.`;
+    if (isCandidate(node)) return join(candidacy(state, node), denials(node)[0] && sentences.ofLine(denials(node)[0]));
+    if (node.role === 'LEADER') {
+      const head = `${name} is the leader of term ${node.term}.`;
+      if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: no message has told it of term ${state.top}.`;
+      const words = stalled(state, node);
+      return words.startsWith(name) ? words : join(head, words || (!state.student && `Its commitIndex is ${node.commit}.`));
+    }
+    const denial = upNodes(state).flatMap(denials).find((line) => line.node === node.id);
+    const timer = node.timerOff ? 'Its timers are paused.' : node.high > 0 && `The ring is its election timeout: random in ${node.low / 1000}–${node.high / 1000} s, and reset by each heartbeat.`;
+    return join(
+      steppedDown(node) || `${name} is a follower${node.leader ? ` of node_${node.leader}` : ''} in term ${node.term}.`,
+      node.pausedUntil > state.at && 'It is paused.',
+      (denial && sentences.ofLine(denial)) || (node.missing && `It lost the committed entry ${node.missing}, and cannot start an election without it.`) || lag(state, node) || timer,
+    );
+  }
+
+  const why = { aside, blocker, join, ofNode, splitVote, status };
+  Object.assign(Page, { why });
+})();

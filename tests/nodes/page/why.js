@@ -1,0 +1,208 @@
+// Checks the sentences of the page against the real nodes of a story: see why.rs. Each part of a sentence must match a
+// claim below, so the page can say nothing that is not checked.
+const { Page } = globalThis;
+
+// The moment that is checked. `nodes`: their real states, by id. `past`: the same after each earlier command, and now.
+// `cuts`: the cut links, like `1>2`. `messages`: those in flight. `committed`: all entries that were ever committed.
+let nodes, past, cuts, messages, committed;
+
+const all = () => nodes.slice(1);
+const up = () => all().filter((node) => node.up);
+const majority = () => Math.floor(all().length / 2) + 1;
+const named = (text) => (text.match(/node_\d/g) || []).map((name) => nodes[name[5]]);
+const same = (a, b) => a.length === b.length && a.every((one) => b.includes(one));
+const isCut = (from, to) => cuts.has(`${from.id}>${to.id}`);
+const reach = (node) => up().filter((peer) => peer === node || !(isCut(node, peer) || isCut(peer, node)));
+const last = (node) => node.log.at(-1) || node.base;
+const isBehind = (a, b) => (last(a).t - last(b).t || last(a).i - last(b).i) < 0;
+const votes = (node) => Object.values(node.ballots).filter(Boolean).length;
+const leads = (node, term = node.term) => node.up && node.role === 'leader' && node.term === +term;
+const leader = () => up().find((node) => leads(node) && all().filter(({ term }) => term <= node.term).length >= majority()
+  && !up().some((other) => leads(other) && other.term > node.term));
+const key = ({ i, t }) => `${i}@${t}`;
+const holds = (node, entry) => (entry.i <= node.base.i ? committed.has(key(entry)) : node.log.some((own) => key(own) === key(entry)));
+const holders = (entry) => all().filter((node) => holds(node, entry));
+const ever = (node, fits) => past.some((then) => fits(then[node.id]));
+// A leader's no-op proves its election. A short leadership may begin and end within one command.
+const hasLed = (node, term) => ever(node, (then) => leads(then, term) || (then.vote === node.id && then.term === +term) || last(then).t === +term);
+const flies = (from, to, form) => messages.some((one) => one.from === from.id && one.to === to.id && form.test(one.text));
+
+// What the current sentence has named so far: entries with this index and text, a candidate, a node.
+let entry, candidate, subject;
+
+// Checks a list like `node_1 and node_2 (down), node_3`. `senders`: the nodes at the other end of the link.
+function explains(list, expected, senders, inbound) {
+  const why = {
+    down: (node) => !node.up,
+    'link cut': (node) => senders.every((other) => (inbound === true ? isCut(node, other) : isCut(other, node) || (inbound === 'both' && isCut(node, other)))),
+    'AppendEntries in flight': (node) => senders.some((other) => flies(other, node, /^append-entries .*entries=[1-9]/)),
+    'InstallSnapshot in flight': (node) => senders.some((other) => flies(other, node, /^install-snapshot /)),
+    'RequestVote in flight': (node) => flies(senders[0], node, new RegExp(`^request-vote term=${senders[0].term} `)),
+    'PreVote in flight': (node) => flies(senders[0], node, new RegExp(`^pre-vote term=${senders[0].term} `)),
+    'reply in flight': (node) => flies(node, senders[0], new RegExp(`^\\S+-reply term=${senders[0].term} `)),
+  };
+  return same(named(list), expected) && [...list.matchAll(/([^()]*)\((.*?)\)/g)].every(([, names, reason]) => named(names).every(why[reason]));
+}
+
+const N = '(node_\\d)';
+const LIST = '((?:node_\\d(?: \\([\\w ]+\\))?(?:, | and )?)+)';
+const DENIED = `${N} denied ${N} its (?:pre-)?vote: `;
+const node = (name) => named(name)[0];
+
+// Each pattern, and when its words are true. `true` marks a general rule of Raft, or a link between two claims.
+const CLAIMS = [
+  // No majority
+  ['No node is up\\.', () => up().length === 0],
+  ['Only (\\d) of (\\d) nodes (?:is|are) up\\.', (count, size) => +count === up().length && +size === all().length && count < majority()],
+  ['An election needs (\\d) votes\\.', (count) => +count === majority()],
+  [`${N} is still the leader, but a commit needs (\\d) nodes\\.`, (name, count) => leads(node(name)) && +count === majority()],
+  [`${N} has (\\d) (pre-)?votes? and needs (\\d)\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
+  [', so each timeout starts a new term\\.', () => !nodes.preVote],
+  [', so it starts no election, and stays in term (\\d+)\\.', (term) => candidate.term === +term && mayGet(candidate) < majority()],
+  [', so it cannot become the leader\\.', () => mayGet(candidate) < majority()],
+  ['No node can reach a majority of (\\d) nodes, because links are cut\\.', (count) => +count === majority() && up().every((one) => reach(one).length < count)],
+  [`${N} is the leader of term (\\d+), but has no majority without ${LIST}\\.`, (name, term, list) => leads(node(name), term) && reach(node(name)).length < majority()
+    && explains(list, all().filter((one) => !reach(node(name)).includes(one)), [node(name)], 'both')],
+
+  // Elections
+  ['There is no leader\\.', () => !up().some((one) => leads(one))],
+  ['A follower starts an election when its election timeout expires\\.', () => up().every(({ role }) => !role.endsWith('candidate'))],
+  [`${N} is a candidate in term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'candidate' && candidate.term === +term],
+  [`${N} is a pre-candidate: it asks whether it could win term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'pre-candidate' && candidate.term === term - 1],
+  ['It has (\\d) (?:pre-)?votes? and needs (\\d)\\.', (count, needs) => votes(candidate) === +count && +needs === majority()],
+  [`No reply from ${LIST}\\.`, (list) => named(list).every(({ id }) => !(id in candidate.ballots)) && explains(list, named(list), [candidate], 'both')],
+  ['(Split vote|Several candidates) in term (\\d+): (.*?), and a candidate needs (\\d)\\.', (kind, term, list, needs) => +needs === majority()
+    && same(named(list), up().filter((one) => one.role === 'candidate' && one.term === +term)) && named(list).length > 1
+    && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
+    && (kind === 'Split vote') !== messages.some(({ text }) => text.startsWith('request-vote') && text.includes(` term=${term} `))],
+  ['Vote requests or replies are in flight\\.', () => messages.some(({ text }) => text.startsWith('request-vote'))],
+  ['A node votes only once per term\\. If nobody wins, a random election timeout starts the next term\\.', () => true],
+  [`${DENIED}it had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
+    && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
+  [`${DENIED}its own log was more up-to-date \\(last index (\\d+) against (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
+    && key(last(candidate = node(asker))) === `${other}@${term}` && !isBehind(node(voter), { log: [{ i: +own, t: +term }] })],
+  [`${DENIED}its own log was more up-to-date \\(last term (\\d+) against (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other) => +own > other
+    && last(candidate = node(asker)).t === +other && last(node(voter)).t >= own],
+  [`${DENIED}the request had the stale term (\\d+), and its own term was (\\d+)\\.`, (voter, asker, asked, own) => node(asker).term === +asked && +own > asked && node(voter).term >= own],
+  [`${DENIED}it had heard from the leader, ${N}, [\\d.]+ m?s before\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
+  [`${DENIED}it was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],
+  [`With these logs, only ${LIST} can win an election\\.`, (list) => !named(list).includes(candidate) && mayGet(candidate, (voter) => !isBehind(candidate, voter)) < majority()
+    && same(named(list), up().filter((one) => reach(one).filter((voter) => !isBehind(one, voter)).length >= majority()))],
+  [`${N} stepped down: it had no reply from a majority for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject, last(subject).t)],
+  [`${N} stepped down: it saw the newer term (\\d+) in a message from ${N}\\.`, (name, term, other) => (subject = node(name)).up && !leads(subject) && subject.term >= term && node(other).term >= term],
+  [`${N} still acts as the leader of term (\\d+), but too many nodes are in a later term\\.`, (name, term) => leads(node(name), term) && !leader()],
+  [`${N} is the leader of term (\\d+)\\.`, (name, term) => leads(subject = node(name), term)],
+
+  // Entries. Several may have had this index and this text, so each claim narrows them down.
+  ['Entry (\\d+) \\((.*?)\\)', (i, w) => {
+    entry = past.flatMap((then) => then.slice(1).flatMap(({ log }) => log)).filter((one) => one.i === +i && one.w === w);
+    // A no-op can be appended and overwritten within one command. No node has this stand-in for it.
+    return entry.push(...(w === 'no-op' ? [{ i: +i, t: 0, w }] : []));
+  }],
+  ['is committed', () => narrow((one) => committed.has(key(one)))],
+  ['(?:is not|was never) committed', () => narrow((one) => !committed.has(key(one)))],
+  [': it is on (\\d) of (\\d) nodes\\.?', (count, size) => +size === all().length && narrow((one) => holders(one).length === +count)],
+  [', and needs (\\d)\\.', (count) => +count === majority() && narrow((one) => holders(one).length < count)],
+  [`Missing on ${LIST}\\.`, (list) => narrow((one) => explains(list, all().filter((other) => !holds(other, one)), holders(one).includes(leader()) ? [leader()] : holders(one).filter((other) => other.up)))],
+  [`, but ${N} has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one)
+    && explains(list, holders(one).filter(({ id }) => node(name).match[id] < one.i), [node(name)], true))],
+  ['A later leader can commit it with an entry from its own term\\.', () => true],
+  [`, but it is from term (\\d+), and ${N} is the leader of term (\\d+)\\.`, (old, name, term) => leads(node(name), term) && old < +term && narrow((one) => one.t === +old)],
+  ['A leader commits such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
+  [', but no leader can commit it now\\.', () => narrow((one) => !leader() || !holds(leader(), one))],
+  [`: it is on ${LIST}, but not on ${N}, the leader of term (\\d+)\\.`, (list, name, term) => leads(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  [`(: only|, although) ${LIST} had it\\. ${N}, the leader of term (\\d+), overwrote it\\.`, (only, list, name, term) => hasLed(node(name), term)
+    && narrow((one) => one.t !== +term && !holders(one).length && (only !== ': only' || all().every((other) => named(list).includes(other) || !ever(other, (then) => then.log.some((own) => key(own) === key(one))))))],
+  [`: ${N}, the leader of term (\\d+), overwrote it, and it remains only on ${LIST}\\.`, (name, term, list) => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  ['Send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
+
+  // One node
+  [`${N} is down\\. Its disk keeps currentTerm, votedFor and the log\\.`, (name) => !node(name).up],
+  [`${N} is a follower(?: of node_(\\d))? in term (\\d+)\\.`, (name, lead, term) => (subject = node(name)).role === 'follower' && subject.term === +term && (!lead || subject.leader === +lead)],
+  [`${N} still acts as the leader of term (\\d+): no message has told it of term (\\d+)\\.`, (name, term, newer) => leads(node(name), term) && newer > +term && all().some((one) => one.term === +newer)],
+  ['Its commitIndex is (\\d+)\\.?', (index) => subject.commit === +index],
+  [': it has not learned from a leader that entry (\\d+) is committed\\.', (index) => subject.commit < index && subject.log.some((one) => one.i === +index && committed.has(key(one)))],
+  ['It lacks the leader\'s entry (\\d+)( \\([\\w ]+\\))?\\.', (index, why = '') => last(leader()).i === +index && !holds(subject, last(leader())) && explains(`node_${subject.id}${why}`, [subject], [leader()])],
+  ['The ring is its election timeout: random in 6–10 s, and reset by each heartbeat\\.', () => true],
+
+  // The last event
+  [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => hasLed(node(name), term) && +count === majority() && +size === all().length
+    && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
+  [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): it is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
+  [`${N} started an election in term (\\d+), voted for itself, and sent RequestVote\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
+  [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
+  [`${N} (started|restarted with its log)\\.`, (name, verb) => (subject = node(name)).up && (verb === 'started' || last(subject).i > 0)],
+  ['commitIndex is not saved, so it (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > subject.base.i],
+  [`${N} did not store (".*?"): it was not the leader, and (?:redirected the client to ${N}|knew of none)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
+  ['All links work\\.', () => up().every((one) => reach(one).length === up().length)],
+  [`${LIST} (?:is|are) cut off from the others\\.`, (list) => named(list).every((one) => !one.up || reach(one).length === 1)],
+  [`The link between ${N} and ${N} is cut\\.`, (a, b) => isCut(node(a), node(b)) || isCut(node(b), node(a))],
+  ['(\\d+) links are cut\\.', (count) => count <= cuts.size],
+].map(([pattern, isTrue]) => ({ form: new RegExp(`^${pattern} ?`), isTrue, isUsed: false }));
+
+function narrow(fits) {
+  entry = entry.filter(fits);
+  return entry.length > 0;
+}
+
+// The most votes that a candidate can get in its round, unless nodes start or links heal.
+function mayGet(asker, wouldVote = () => true) {
+  const isOnItsWay = (voter) => flies(voter, asker, new RegExp(`-reply term=${asker.term} granted=yes`));
+  return all().filter((voter) => asker.ballots[voter.id] || isOnItsWay(voter) || (reach(asker).includes(voter) && wouldVote(voter))).length;
+}
+
+// Returns the part of the sentence that is false or unknown, or ''.
+function falsePart(sentence) {
+  for (let rest = sentence; rest;) {
+    const claim = CLAIMS.find(({ form }) => form.test(rest));
+    if (!claim) return `unknown claim: ${rest}`;
+    const [words, ...values] = claim.form.exec(rest);
+    if (!claim.isTrue(...values)) return `false: ${words}`;
+    claim.isUsed = true;
+    rest = rest.slice(words.length);
+  }
+  return sentence ? '' : 'no sentence';
+}
+
+// A reason must be given whenever there is one.
+function missingPart(sentence) {
+  if (up().length < majority()) return /Only \d of|No node is up/.test(sentence) ? '' : 'it does not say that a majority is down';
+  if (!leader()) return /no leader|candidate|denied|reach a majority|later term/.test(sentence) ? '' : 'it does not say why there is no leader';
+  const waits = leader().log.some((one) => !committed.has(key(one)));
+  return !waits || /is not committed/.test(sentence) ? '' : 'it does not name the waiting entry';
+}
+
+function followCuts(command) {
+  if (command === 'heal') cuts.clear();
+  const ends = (end) => (end === '*' ? all().map(({ id }) => id) : [+end]);
+  for (const [, from, to] of command.startsWith('cut') ? command.matchAll(/(\S)->(\S)/g) : []) {
+    for (const a of ends(from)) for (const b of ends(to)) if (a !== b) cuts.add(`${a}>${b}`);
+  }
+}
+
+// Plays the story on the page. After each command, checks the sentences about the cluster, each node and each entry.
+globalThis.checkStory = async ({ story, states }) => {
+  const { tape, view, story: page } = Page.run;
+  const commands = story.split('\n');
+  await page.play.next(() => page.play.change(commands, true));
+  [past, cuts, committed] = [[], new Set(), new Set()];
+  for (let step = 1; step <= commands.length; step++) {
+    nodes = Object.assign([null, ...states[step - 1].map((one, n) => ({ ...one, id: n + 1 }))], { preVote: commands[0].endsWith('on') });
+    past.push(nodes);
+    followCuts(commands[step - 1]);
+    for (const one of up()) one.log.filter(({ i }) => i <= one.commit).forEach((own) => committed.add(key(own)));
+    view.pos = tape.lines.findLastIndex((line) => line.step === step) + 1;
+    const state = page.scene(Page.run.state());
+    messages = page.play.messages.filter(({ sent, gone }) => sent <= step && (gone ?? Infinity) > step);
+    const headline = Page.headline(state, Page.lastEvent(tape, view.pos, state), null);
+    const ids = [...all().flatMap(({ log }) => log), ...state.fates];
+    const sentences = [headline, ...state.nodes.map((one) => Page.why.ofNode(state, one)), ...ids.map((id) => Page.entries.explain(state, id))];
+    for (const sentence of new Set(sentences)) {
+      const wrong = falsePart(sentence) || (sentence === headline && missingPart(sentence));
+      if (wrong) return `${wrong}\nin: ${sentence}\nafter: ${commands.slice(0, step).join('; ')}`;
+    }
+  }
+  return '';
+};
+
+globalThis.unusedClaims = () => CLAIMS.filter(({ isUsed }) => !isUsed).map(({ form }) => form.source).join('\n');

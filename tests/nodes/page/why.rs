@@ -1,0 +1,194 @@
+//! The sentence that explains the state: random stories compare each of its claims with the nodes themselves.
+
+use raft_lab::play::{Inspector, Story};
+use raft_lab::raft::Raft;
+use raft_lab::text::random::Random;
+use raft_lab::types::{Command as EntryCommand, Entry, Persistent, Role};
+
+use super::*;
+use crate::common::web::json::Json;
+
+const STORIES: u64 = 60;
+const COMMANDS: usize = 40;
+
+/// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
+const OPENINGS: [&str; 10] = [
+    "lab 3 pre-vote=on",
+    "lab 3 pre-vote=off",
+    "lab 4 pre-vote=on",
+    "lab 5 pre-vote=on",
+    "lab 5 pre-vote=off",
+    "lab 3 pre-vote=off\ntimer 1\ndeliver\ncrash 2 3",
+    "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut *->*",
+    "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut *->1\ntimer 2\ndeliver 2->3\ncrash 2",
+    // An entry of an earlier term reaches a majority (Figure 8).
+    "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\ndeliver 2->1\ndeliver 1->2\ncrash 1\ntimer 2\ndeliver 2->3\ndeliver 3->2",
+    // An entry is overwritten on one of the two nodes that have it.
+    "lab 5 pre-vote=off\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver 1->2\ndrop 1->*\ncrash 1\ntimer 3\ndeliver",
+];
+
+/// Returns a random command, which may be impossible at this point of the story.
+fn random_command(random: &mut Random, cluster: &Inspector, number: usize) -> String {
+    let size = cluster.nodes().count() as u64;
+    let (a, b) = (1 + random.below(size), 1 + random.below(size));
+    let leaders = cluster.nodes().zip(1..).filter(|((raft, _), _)| raft.is_some_and(|it| it.role() == Role::Leader));
+    let leader = leaders.last().map_or(a, |(_, id)| id);
+    match random.below(26) {
+        0..=3 => format!("timer {a}"),
+        4..=6 => "deliver".to_string(),
+        7..=8 => format!("deliver {a}->*"),
+        9..=10 => format!("deliver *->{a}"),
+        11 => format!("deliver {leader}->*"),
+        12 => format!("drop {a}->*"),
+        13..=15 => format!("append {leader} \"s{number}\""),
+        16 => format!("append {a} \"s{number}\""),
+        17 => format!("crash {}", if random.one_in(2) { a } else { leader }),
+        18..=19 => format!("restart {a}"),
+        20 => format!("cut {a}->{b}"),
+        21 => [format!("cut {leader}->* *->{leader}"), format!("cut *->{leader}")][random.below(2) as usize].clone(),
+        22 => "heal".to_string(),
+        23 => [format!("snapshot {a}"), format!("duplicate {a}->*")][random.below(2) as usize].clone(),
+        _ => format!("run {}s", 1 + random.below(9)),
+    }
+}
+
+/// Returns a node's real state as a JavaScript object.
+fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
+    let entry = |Entry { id, command, .. }: &Entry| match command {
+        EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
+        _ => format!("{{i: {}, t: {}, w: 'no-op'}}", id.index, id.term),
+    };
+    let log = disk.entries.iter().map(entry).collect::<Vec<_>>().join(", ");
+    let memory = raft.map_or("up: false".to_string(), |raft| {
+        // No method returns the votes of a candidate, but `Debug` shows them: `ballots: {NodeId(1): true, …}`.
+        let debug = format!("{raft:?}");
+        let ballots = debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |it| it.0);
+        let ballots = ballots.replace("NodeId(", "").replace(')', "");
+        let matched: String = raft.progress().iter().map(|(id, _, matched)| format!("{}: {matched}, ", id.0)).collect();
+        let (role, commit, leader) = (raft.role(), raft.commit_index(), raft.leader().map_or(0, |id| id.0));
+        format!(
+            "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {ballots}}}, match: {{{matched}}}"
+        )
+    });
+    let (term, vote, base) = (disk.current_term, disk.voted_for.map_or(0, |id| id.0), disk.base);
+    format!("{{term: {term}, vote: {vote}, base: {{i: {}, t: {}}}, log: [{log}], {memory}}}", base.index, base.term)
+}
+
+/// Returns a random story, and the states of its nodes after each line, as a JavaScript object.
+fn random_story(seed: u64) -> String {
+    let mut random = Random::from_seed(seed);
+    let mut opening = OPENINGS[seed as usize % OPENINGS.len()].lines().map(str::to_string);
+    let (mut cluster, mut story, mut states) = (Inspector::default(), String::new(), Vec::new());
+    while states.len() < COMMANDS {
+        let command = opening.next().unwrap_or_else(|| random_command(&mut random, &cluster, states.len()));
+        let Story { lines, wrong } = Story::read(&format!("{story}{command}"));
+        if wrong.is_none() && cluster.execute(&lines[lines.len() - 1].says).is_ok() {
+            states.push(format!("[{}]", cluster.nodes().map(node_state).collect::<Vec<_>>().join(", ")));
+            story += &format!("{command}\n");
+        }
+    }
+    format!("{{story: {}, states: [{}]}}", Json::string(story.trim_end()), states.join(", "))
+}
+
+/// `WHY_SEEDS=1000` checks more stories.
+#[test]
+fn each_claim_of_the_sentence_is_true_of_the_nodes() {
+    let Some(browser) = Browser::start() else { return };
+    let _client = super::play::open_story(&browser, "#start");
+    browser.run(include_str!("why.js"));
+    for seed in 0..env::var("WHY_SEEDS").map_or(STORIES, |count| count.parse().unwrap()) {
+        assert_eq!(browser.run(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
+    }
+    assert_eq!(browser.value("unusedClaims()"), "", "no story made these claims");
+    is_clean(&browser);
+}
+
+/// Only real nodes and clients get into these situations.
+#[test]
+#[ignore = "long"]
+fn the_live_page_explains_held_messages_a_retry_and_a_stale_log() {
+    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    let old = lab.wait_for_leader();
+    let (a, b) = (old % 3 + 1, (old + 1) % 3 + 1);
+    // The field takes the longest string, and the server rejects a longer one.
+    for (bytes, result) in [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &committed("xx", 3))] {
+        browser.run(&format!(
+            "const input = document.querySelector('#pane-do input');
+             input.select();
+             document.execCommand('insertText', false, 'x'.repeat({bytes}));
+             input.form.requestSubmit()"
+        ));
+        browser.wait(result);
+    }
+
+    lab.fault(old, &format!("hold {a} {b}")).unwrap();
+    send(&browser, "twice");
+    browser.wait(&format!("{} && {}", says("(\"twice\") is not committed"), says("(messages held)")));
+    for node in [a, b] {
+        lab.kill(node);
+    }
+    browser.wait(&says(&format!("Only 1 of 3 nodes is up. node_{old} ")));
+    browser.wait("!Page.fold.leader(Page.run.state())");
+    lab.fault(old, "heal").unwrap();
+    lab.start_node(a);
+    browser.wait(&format!("{} && {}", says("was elected leader"), says("is a client's retry of entry")));
+    browser.wait(&format!("document.querySelectorAll('#logs .skipped').length === 2 && {}", committed("twice", 2)));
+
+    // Only `a` and `old` have the string, so `b` cannot win.
+    let new = lab.wait_for_leader();
+    let voter = old + a - new;
+    lab.fault(voter, "timer off").unwrap();
+    lab.kill(new);
+    lab.start_node(b);
+    browser.wait(&says(&format!("node_{voter} denied node_{b} its pre-vote: its own log was more up-to-date")));
+    browser.wait(&says(&format!("only node_{voter} can win an election, and its timer is paused.")));
+}
+
+/// Task 1 of the key/value assignment.
+#[test]
+fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
+    let Some(browser) = Browser::start() else { return };
+    let _client = super::play::open_story(&browser, "#story.lab.5.pre-vote_3Doff..timer.1..deliver");
+    let (string, node) = ("document.querySelector('#pane-play input')", "document.querySelector('#pane-play select')");
+    browser.run(&format!("{node}.value = 2; {node}.dispatchEvent(new Event('change'))"));
+    click(&browser, "Append");
+    browser.wait(&says("node_2 did not store \"SET 5\": it was not the leader, and redirected the client to node_1."));
+    browser.wait(&format!("{string}.value === 'SET 6' && {node}.value === '1'"));
+    click(&browser, "Append");
+    browser.wait(&says("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
+
+    // Run adds one command and one entry to the browser's history, however long it lasts.
+    let history: usize = browser.value("history.length").parse().unwrap();
+    click(&browser, "Run");
+    browser.wait(&format!("/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}", committed("SET 6", 5)));
+    click(&browser, "Pause");
+    browser.wait("!Page.run.story.running");
+    assert_eq!(browser.value("history.length"), (history + 1).to_string());
+
+    for node in 1..=3 {
+        click(&browser, &format!("node_{node}: "));
+        click(&browser, "Stop");
+        browser.wait(&says("stopped."));
+        browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
+    }
+    assert_eq!(browser.value(&format!("{node}.value")), "4");
+    click(&browser, "Time out node_4");
+    // At the end of a story, the play button is Run.
+    click(&browser, "play");
+    browser.wait(&says("Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term."));
+    click(&browser, "pause");
+    click(&browser, "node_1: down");
+    browser.wait(&says("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
+
+    // If the nodes have a bug, the sentence states facts, but not the rule that the bug violates.
+    browser.run("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
+    browser.wait("Page.run.state().nodes.length === 3");
+    click(&browser, "node_2: ");
+    click(&browser, "node_1: down");
+    browser.wait("document.querySelector('#caption').innerText.trim() === 'node_1 is down.'");
+
+    // A stored link has the texts of its time.
+    browser.run("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
+    browser.wait("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
+    is_clean(&browser);
+}
