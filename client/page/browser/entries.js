@@ -3,7 +3,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, meaning, sentences } = Page;
-  const { clipped, names } = sentences;
+  const { clipped, isBlocked, names } = sentences;
   /**
    * @typedef {any} Node see fold.js
    * @typedef {{i: number, t: number, w?: string}} Id the index, term and text of an entry. The text matters if a bug
@@ -20,12 +20,6 @@
   const needs = (/** @type {State} */ state) => Math.floor((state.size || state.nodes.length) / 2) + 1;
   const rule = (/** @type {State} */ state, /** @type {string} */ words) => (state.factsOnly ? '' : words);
   const ids = (/** @type {Node[]} */ nodes) => names(nodes.map(({ id }) => id));
-
-  /** @type {(state: State, from: Node, to: Node) => boolean} */
-  function isBlocked(state, from, to) {
-    const trouble = fold.trouble(state, from.id, to.id);
-    return trouble?.kind === 'cut' || trouble?.words === '100%';
-  }
 
   /**
    * Why a message has not got from one node to the other, or '' if no reason is known. `peer` is the one of them that
@@ -47,13 +41,13 @@
   }
 
   /**
-   * `node_1 and node_3 (down), node_2 (link cut), node_4`
+   * `node_1 and node_3 (down), node_2 (link cut), node_4 (up)`
    * @param {Node[]} nodes
    * @param {(node: Node) => string} why
    */
   function grouped(nodes, why) {
-    const whys = nodes.map(why);
-    return [...new Set(whys)].sort((a, b) => Number(!a) - Number(!b)).map((one) => `${ids(nodes.filter((_, n) => whys[n] === one))}${one && ` (${one})`}`).join(', ');
+    const whys = nodes.map(why).map((one, _, all) => one || (all.some(Boolean) ? 'up' : ''));
+    return [...new Set(whys)].map((one) => `${ids(nodes.filter((_, n) => whys[n] === one))}${one && ` (${one})`}`).join(', ');
   }
 
   /**
@@ -75,7 +69,7 @@
    */
   function uncommitted(state, node) {
     const all = node.cells.map((/** @type {any} */ { t, w }, /** @type {number} */ n) => ({ i: node.first + n, t, w }));
-    const open = all.filter((/** @type {any} */ { i, t, w }) => w && i > node.commit && !fold.isCommitted(state, i, t));
+    const open = all.filter((/** @type {any} */ { i, t, w }) => w && i > node.commit && !fold.isCommitted(state, i, t) && fold.isKnown(state, i, t));
     return open.find((/** @type {any} */ { w }) => w.includes('"')) || open.at(-1);
   }
 
@@ -101,18 +95,32 @@
   }
 
   /**
+   * Says where a later term has the string of this entry, which a client has probably sent again; or returns ''.
+   * @param {State} state
+   * @param {{t: number, w: string}} entry
+   */
+  function copyOf(state, { t, w }) {
+    for (const { cells, first } of w.includes('"') ? state.nodes : []) {
+      const n = cells.findIndex((/** @type {any} */ cell) => cell.t > t && cell.w === w);
+      if (n >= 0) return ` The same string was ${fold.isCommitted(state, first + n, cells[n].t) ? 'committed' : 'appended again'} at index ${first + n}.`;
+    }
+    return '';
+  }
+
+  /**
    * An entry that a leader has overwritten on at least one node.
    * @param {State} state
    * @param {any} fate see fold.js
    * @param {string} subject
    */
   function overwritten(state, { i, t, w, line, had }, subject) {
-    const by = `${/node_\d+/.exec(line.why)}, the leader of term ${line.term}, overwrote it`;
+    const by = `${line.source ? `node_${line.source}` : /node_\d+/.exec(line.why)}, the leader of term ${line.term}, overwrote it`;
     if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
     const holders = holdersOf(state, { i, t });
     if (holders.length) return `${subject} is not committed: ${by}, and it remains only on ${ids(holders)}.`;
-    const copy = state.nodes.flatMap((/** @type {Node} */ node) => node.cells.flatMap((/** @type {any} */ cell, /** @type {number} */ n) => (cell.t > t && cell.w === w ? [node.first + n] : [])));
-    const next = !w.includes('"') ? '' : copy.length ? ` The same string was appended again, at index ${copy[0]}.` : rule(state, ' Send it again.');
+    // Without all later entries, a copy cannot be ruled out.
+    const isLost = w.includes('"') && state.nodes.every((/** @type {Node} */ node) => node.first <= i);
+    const next = copyOf(state, { t, w }) || (isLost ? rule(state, ' Send it again.') : '');
     return `${subject} was never committed${had.length < needs(state) ? ': only' : ', although'} ${names(had)} had it. ${by}.${next}`;
   }
 
@@ -126,7 +134,7 @@
   function uncounted(state, { i, t }, lead, holders) {
     if (t < lead.term) return `it is from term ${t}, and node_${lead.id} is the leader of term ${lead.term}.${rule(state, ' A leader commits such an entry only together with one from its own term (§5.4.2).')}`;
     const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
-    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} has only just counted a majority.`;
+    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} commits it only in its next step.`;
     const later = silent.some((node) => isBlocked(state, node, lead)) ? rule(state, ' A later leader can commit it with an entry from its own term.') : '';
     return `node_${lead.id} has no acknowledgement from ${grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/))}.${later}`;
   }
@@ -147,9 +155,11 @@
     if (fate) return overwritten(state, fate, subject);
     const hasRival = holdersOf(state, { i, t }).length > holders.length;
     if (hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t)) return `${subject} is committed: it is ${on}.${missing(state, holders)}`;
+    if (!fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
+    if (!holders.length) return `${subject} is no longer in any log.`;
     // An entry without a text was appended before the first line, and may have been committed then.
     const open = `${subject} is not ${text ? '' : 'known to be '}committed`;
-    if (lead && lead.term > t && !holders.includes(lead)) return `${open}: it is on ${ids(holders) || 'no node'}, but not on node_${lead.id}, the leader of term ${lead.term}.`;
+    if (lead && lead.term > t && !holders.includes(lead)) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w: text })}`;
     if (holders.length < needs(state)) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
     return `${open}: it is ${on}, but ${holders.includes(lead) ? uncounted(state, id, lead, holders) : 'no leader can commit it now.'}`;
   }

@@ -6,7 +6,7 @@
   /**
    * @typedef {any} Line see client/page/line.rs
    * @typedef {any} State see entries.js
-   * @typedef {{lines: Line[], stateAt: (pos: number) => State}} Tape
+   * @typedef {{lines: Line[], stateAt: (pos: number) => State, posOf: (line: Line) => number}} Tape
    * @typedef {'election' | 'candidates' | 'denial' | 'string' | 'rejection' | 'truncate' | 'crash' | 'start' | 'fault'} Kind
    *
    * `line`: the line that makes it an event. `words(state)`: its sentence.
@@ -19,6 +19,16 @@
 
   const near = (/** @type {Line[]} */ lines, /** @type {number} */ pos) => lines.slice(Math.max(0, pos - NEAR), pos + 1);
   const isElected = (/** @type {Line} */ line) => line.kind === 'state' && line.role === 'LEADER';
+
+  /**
+   * Is the string of this APPEND or COMMIT line skipped as a retry, or that of an earlier entry that was not committed?
+   * @param {Line} line
+   * @param {State} state
+   */
+  function isRetry({ last: { i, t }, end }, state) {
+    const earlier = [...state.nodes.map((/** @type {any} */ node) => entries.uncommitted(state, node)), ...state.fates.filter((/** @type {any} */ { line }) => line?.term === t)];
+    return Boolean(fold.fateOf(state, i, t)?.skipped) || earlier.some((entry) => entry?.w === end && entry.t < t);
+  }
 
   /**
    * The kind of event that the line at `pos` is, or null.
@@ -35,20 +45,20 @@
       return !node.up && node.downLine === line ? 'crash' : null;
     }
     if (!state.student && isRejection(line)) return 'rejection';
-    // A client's retry changes nothing, and must not hide the election that has caused it.
-    if ((line.kind === 'append' || line.kind === 'commit') && fold.fateOf(state, line.last.i, line.last.t)?.skipped) return null;
+    // A client's retry must not hide the election that has caused it. why.js explains it together with the first try.
+    if ((line.kind === 'append' || line.kind === 'commit') && line.role === 'LEADER' && isRetry(line, state)) return null;
     switch (line.kind) {
       case 'state': return isElected(line) ? 'election' : null;
       case 'voteSelf': return near(lines, pos).some((one) => one.role === 'LEADER' && one.term >= line.term) ? null : 'candidates';
       // Other denials belong to an election.
-      case 'denied': return line.pre && / leads t| was heard /.test(line.why) ? 'denial' : null;
+      case 'denied': return sentences.citesLeader(line) ? 'denial' : null;
       case 'append': return line.client ? 'string' : null;
       // A new leader also commits the strings of earlier terms. That is part of its election.
       case 'commit': return line.role === 'LEADER' && line.last.t === line.term && line.end.includes('"') ? 'string' : null;
       case 'send': case 'passes': case 'took': return state.student && line.words ? 'string' : null;
       case 'truncate': return 'truncate';
       case 'start': return 'start';
-      case 'fault': return isNetworkFault(line) || isPause(line) || line.does === 'timer' ? 'fault' : null;
+      case 'fault': return isNetworkFault(line) || isPause(line) ? 'fault' : null;
       default: return null;
     }
   }
@@ -68,31 +78,30 @@
   }
 
   /**
-   * @param {Line[]} lines
+   * @param {Tape} tape
    * @param {number} pos of the line in which a node becomes the leader
-   * @param {State} state
    */
-  function ofElection(lines, pos, state) {
-    const { node, term } = lines[pos];
-    const votes = near(lines, pos).filter((one) => one.term === term && !one.pre);
-    // The leader does not wait for further votes. A student's candidate has no line for a vote, so the voters' count.
-    const voters = votes.flatMap((one) => {
-      if (state.student) return one.kind === 'granted' && one.peer === node ? [one.node] : [];
-      return one.kind === 'received' && one.node === node ? [one.peer] : [];
-    });
-    const elected = `node_${node} was elected leader of term ${term}${voters.length ? ` by ${voters.length + 1} of ${state.nodes.length} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters)}` : ''}.`;
-    const timers = votes.filter(meaning.hasTimer);
-    // With several candidates the voters' timers do not tell why this one has won.
-    if (!timers.length || votes.filter((one) => one.kind === 'voteSelf').length > 1) return elected;
-    const next = timers.reduce((a, b) => (b.timerLeft < a.timerLeft ? b : a));
-    return `${elected} Its random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.`;
+  function ofElection(tape, pos) {
+    const { node, term } = tape.lines[pos];
+    const votes = near(tape.lines, pos).filter((one) => one.term === term && !one.pre);
+    // The leader does not wait for further votes. A student's candidate has no line for a vote.
+    const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
+    const by = voters.length ? ` by ${voters.length + 1} of ${voters[0].size} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
+    const elected = `node_${node} was elected leader of term ${term}${by}.`;
+    const candidates = votes.filter((one) => one.kind === 'voteSelf');
+    // With several candidates the timers do not tell why this one has won.
+    if (candidates.length !== 1) return elected;
+    const old = entries.currentLeader(tape.stateAt(tape.posOf(candidates[0])));
+    if (old) return `${elected} It timed out while node_${old.id} was still the leader of term ${old.term}.`;
+    const [next] = votes.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
+    return next?.timerLeft ? `${elected} Its random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.` : elected;
   }
 
   /** @param {Line} line a START line @param {State} state */
-  function ofStart({ node, last }, state) {
-    if (!last?.i) return `node_${node} started.`;
-    const { commit, snap } = state.nodes[node - 1];
-    return `node_${node} restarted with its log. commitIndex is not saved, so it ${commit > snap ? 'learned' : 'must learn'} it again from a leader.`;
+  function ofStart({ node, term, last, snapshot }, state) {
+    if (!last?.i) return `node_${node} ${term ? 'restarted' : 'started'}.`;
+    const verb = state.nodes[node - 1].commit > snapshot.i ? 'learned' : 'must learn';
+    return `node_${node} restarted with its log. commitIndex is volatile: the node ${verb} it again from a leader.`;
   }
 
   /**
@@ -104,14 +113,13 @@
    */
   function wordsOf(kind, tape, pos) {
     const line = tape.lines[pos];
-    const crash = kind === 'crash' ? ofCrash(line, tape.stateAt(pos)) : '';
+    const fixed = kind === 'crash' ? ofCrash(line, tape.stateAt(pos)) : kind === 'election' ? ofElection(tape, pos) : '';
     return (state) => {
       switch (kind) {
-        case 'election': return ofElection(tape.lines, pos, state);
         case 'string': return ofString(line, state);
         case 'truncate': return entries.explain(state, state.notice?.line ? state.notice : line.first);
         case 'start': return ofStart(line, state);
-        default: return crash || sentences.ofLine(line, state);
+        default: return fixed || sentences.ofLine(line, state);
       }
     };
   }
@@ -145,14 +153,18 @@
    */
   function headline(state, event, chosen) {
     const blocker = why.blocker(state);
+    // This line completes a majority, and the node acts on that in its next line.
+    if ((chosen?.kind === 'received' || chosen?.kind === 'replicated') && (chosen.votes ?? chosen.copies) > chosen.size / 2) return sentences.ofLine(chosen, state);
+    // The reason describes this candidate anyway.
+    if (chosen?.role?.includes('CAND') && chosen.kind !== 'denied' && blocker.startsWith(`node_${chosen.node} is `)) return blocker;
     const isBrief = event && (event.kind === 'crash' || event.kind === 'rejection' || (event.kind === 'start' && event.line.term > 0));
     const first = (chosen && sentences.ofLine(chosen, state)) || (event && (isBrief || !blocker) ? event.words(state) : '');
     const namesLeader = first && (chosen || !['crash', 'fault', 'start'].includes(event?.kind ?? ''));
     const reason = blocker || why.aside(state) || (namesLeader ? '' : why.status(state));
     // Of several denials, one is enough.
-    const isRepeated = reason.includes(first) || (/ denied /.test(first) && / denied /.test(reason));
+    const isRepeated = reason.includes(first) || ((chosen || event?.line)?.kind === 'denied' && /^[^"]* denied /.test(reason));
     const isLong = reason && first.length + reason.length > ROOM;
-    return why.join(!isRepeated && (isLong ? first.replace(/ (Its random|commitIndex is not) [^"]*$/, '') : first), reason);
+    return why.join(!isRepeated && (isLong ? first.replace(/ (Its random|It timed out|commitIndex is) [^"]*$/, '') : first), reason);
   }
 
   Object.assign(Page, { headline, isElected, lastEvent });

@@ -18,10 +18,10 @@
   // The state before the first line. `size`: how many nodes there are; 0: unknown until their lines say it. `student`:
   // the nodes run a student's program, and their lines are calls. `held`: each node has its own time, which passes only
   // when a story lets it. `committed`: for each term, the highest index that any node has ever committed. `fates`: the
-  // last entries that were overwritten or skipped. `notice`: the newest of them, until a client writes again or a new
-  // leader is elected.
+  // last entries that were overwritten or skipped. `notice`: the newest of them, until the next write, election or
+  // fault. `gaps`: lines about entries were skipped.
   function empty(size) {
-    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null };
+    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false };
     of(state, size);
     return state;
   }
@@ -49,8 +49,15 @@
 
   // Has any node ever committed this entry? A restart does not change that.
   const isCommitted = (state, i, t) => state.committed[t] >= i || state.nodes.some((node) => node.commit >= i && cell(node, i)?.t === t);
-  // Is the entry in the node's log, or in its snapshot?
-  const holds = (state, node, i, t) => (i <= node.snap ? isCommitted(state, i, t) : has(node, i, t));
+  // Do the lines show whether this entry is committed? If some were skipped, only a node's own entry at this index does.
+  const isKnown = (state, i, t) => !state.gaps || isCommitted(state, i, t) || state.nodes.every((node) => node.commit < i) || state.nodes.some((node) => node.commit >= i && cell(node, i));
+
+  // Is the entry in the node's log, or in its snapshot? Before its first cell, the Log Matching Property tells.
+  function holds(state, node, i, t) {
+    const next = node.cells[0]?.t;
+    return i >= node.first ? cell(node, i)?.t === t : next === t || (isCommitted(state, i, t) && !(next < t));
+  }
+
   // The text of an entry, from any node whose lines show it; or ''.
   const textOf = (state, i, t) => state.nodes.map((node) => cell(node, i)).find((one) => one?.t === t && one.w)?.w || fateOf(state, i, t)?.w || '';
 
@@ -179,7 +186,7 @@
 
   const fateOf = (state, i, t) => state.fates.find((fate) => fate.i === i && fate.t === t);
 
-  // `fate`: {i, t, w} of an entry, and either the TRUNCATE `line` and the nodes that `had` it, or why it was `skipped`.
+  // `fate`: {i, t, w} of an entry, and the `line` that replaced it and the nodes that `had` it, or why it was `skipped`.
   function addFate(state, fate) {
     if (fateOf(state, fate.i, fate.t)) return;
     state.fates = [...state.fates, fate].slice(-MAX_FATES);
@@ -187,13 +194,14 @@
     if (fate.w.includes('"') || !state.notice?.w.includes('"')) state.notice = fate;
   }
 
-  function truncate(state, node, line) {
-    const from = Math.max(line.first.i, node.first);
+  // Notes that the node's entries from this index on are replaced, by the leader's entries or by its snapshot.
+  function overwrite(state, node, line, index) {
+    const from = Math.max(index, node.first);
     for (let i = Math.min(end(node), from + MAX_FATES - 1); i >= from; i--) {
       const { t, w } = cell(node, i);
+      if (line.kind === 'installed' && (!w || isCommitted(state, i, t) || !isKnown(state, i, t))) continue;
       addFate(state, { i, t, w, line, had: state.nodes.filter((one) => holds(state, one, i, t)).map(({ id }) => id) });
     }
-    cutTail(node, line.first.i);
   }
 
   // A CLIENT, DISK or ERROR line.
@@ -248,12 +256,15 @@
       if (!has(node, line.last.i, line.last.t)) put(node, line);
       else if (line.last.i >= node.first) cell(node, line.last.i).w = line.end;
     },
-    truncate,
+    truncate: (state, node, line) => { overwrite(state, node, line, line.first.i); cutTail(node, line.first.i); },
     other: notice,
     error: notice,
     made: (state, node, line) => { dropHead(node, line.last.i); node.snap = line.last.i; },
     installed: (state, node, line) => {
-      if (!has(node, line.last.i, line.last.t)) Object.assign(node, { first: line.last.i + 1, cells: [] });
+      if (!has(node, line.last.i, line.last.t)) {
+        overwrite(state, node, line, node.commit + 1);
+        Object.assign(node, { first: line.last.i + 1, cells: [] });
+      }
       dropHead(node, line.last.i);
       node.snap = line.last.i;
       node.commit = Math.max(node.commit, line.last.i);
@@ -291,6 +302,8 @@
   // Folds one line into the state, in place.
   function apply(state, line) {
     state.at = line.at;
+    if ((line.kind === 'fault' && line.does !== 'heal') || (line.kind === 'webLost' && line.down)) state.notice = null;
+    state.gaps ||= line.kind === 'webSkipped';
     if (line.node === 0) return web(state, line);
     // A line may name a node that has not logged anything yet.
     of(state, Math.max(line.peer || 0, line.source || 0));
@@ -341,6 +354,6 @@
     return lead.match[id] ? lead.match[id] + 1 : lead.opens;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, has, holds, isCommitted, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, isCommitted, isKnown, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

@@ -135,7 +135,7 @@
       const td = make('td', 'at');
       const entry = i < node.first ? null : fold.cell(node, i);
       if (i < node.first && i <= fold.end(node) && i <= Math.max(node.snap, node.first - 1) && node.known) {
-        td.append(make('span', 'long', node.snap >= i ? '▪' : '·'));
+        td.append(Object.assign(make('span', 'long', node.snap >= i ? '▪' : '·'), { title: node.snap >= i ? 'in the snapshot' : 'the page has no line about this entry' }));
         return td;
       }
       if (!entry) {

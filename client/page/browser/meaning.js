@@ -63,7 +63,7 @@
     replicated: (line) => `${name(line.peer)} acknowledged ${entry(line.last)} (${line.copies} of ${line.size})`,
     commit: (line) => `commits ${span(line)} ${line.words}`,
     truncate: (line) => `deletes ${span(line)} ${line.words || ''}`.trim(),
-    peer: (line) => ({ connected: `connected to ${name(line.peer)}`, lost: `connection to ${name(line.peer)} lost` })[line.state] || `${name(line.peer)} ${line.state}`,
+    peer: (line) => ({ connected: `connected to ${name(line.peer)}`, lost: `connection to ${name(line.peer)} lost` })[line.state] || `cannot connect to ${name(line.peer)}`,
     made: (line) => `snapshot through ${entry(line.last)}`,
     installed: (line) => `installs snapshot through ${entry(line.last)}`,
     fault: (line) => `⚡ ${line.words}`,

@@ -7,6 +7,12 @@
   const addressOf = (codes) => (codes.length ? `#story.${codes.join('..')}` : '#start');
   const linesOf = (text) => text.split('\n').map((line) => line.trim()).filter(Boolean);
 
+  // How many milliseconds this command lets pass.
+  function runTime(command) {
+    const [, count = 0, unit] = /^run (\d+)(m?s)$/.exec(command) || [];
+    return count * (unit === 's' ? 1000 : 1);
+  }
+
   // The story in a link that somebody has pasted, whatever server it names; or undefined.
   const pasted = (text) => /^(?:https?:\/\/\S*#|#?(?=story\.))(\S+)$/.exec(text.trim())?.[1];
   // How often the page asks whether a student's file was saved, or repeats a failed request, in milliseconds.
@@ -91,6 +97,8 @@
       for (const line of run.lines) if (line.kind === 'send') line.peer = Number(/^(?:append|append-to|put) +(?:node_)?(\d)/.exec(story[line.step - 1])?.[1] || 0);
       // Leaves out the commands of clients: the line of the client's request says the same.
       run.lines = run.lines.filter((line) => line.kind !== 'story' || !/^(append|append-to|put|read) /.test(line.words));
+      // With a student's nodes, Run adds many `run` commands. The last one of a series is enough.
+      if (this.file) run.lines = run.lines.filter((line) => line.kind !== 'story' || !runTime(line.words) || !runTime(story[line.step]));
       // The claims of a ready story are its tests. The reader sees only those that fail.
       if (this.title) run.lines = run.lines.filter((line) => !line.holds);
       this.on.show(run, place);
@@ -118,17 +126,17 @@
     // Lets this many milliseconds pass, and returns whether that was done. With `continues`, a `run` command at the end
     // of the story gets longer, and the browser's history gets no new entry. A student's nodes would have to start
     // again for a changed command, so they get another one.
-    async advance(ms, continues) {
+    advance(ms, continues, isWanted) {
       const story = this.story.slice(0, this.on.step());
-      const [, count, unit] = (continues && /^run (\d+)(m?s)$/.exec(story.at(-1))) || [];
-      if (count && !this.file) story.pop();
-      const total = ms + (count && !this.file ? count * (unit === 's' ? 1000 : 1) : 0);
-      return this.change([...story, `run ${total % 1000 ? `${total}ms` : `${total / 1000}s`}`], Boolean(count));
+      const replaces = continues && runTime(story.at(-1)) > 0;
+      const total = ms + (replaces && !this.file ? runTime(story.pop()) : 0);
+      return this.change([...story, `run ${total % 1000 ? `${total}ms` : `${total / 1000}s`}`], replaces, isWanted);
     }
 
-    // Plays this story instead, if it can be played.
-    async change(story, replaces) {
+    // Plays this story instead, if it can be played, and if `isWanted()` is still true when its run arrives.
+    async change(story, replaces, isWanted = () => true) {
       const run = await ask({ story: story.join('\n') });
+      if (!isWanted()) return false;
       if (run.wrong) return this.on.say(run.wrong);
       const place = { pos: null };
       if (replaces) address.stay(place, addressOf(run.codes)); else address.go(this.on.place(), place, addressOf(run.codes));
@@ -189,5 +197,5 @@
     }
   }
 
-  Object.assign(Page, { Play });
+  Object.assign(Page, { Play, runTime });
 })();

@@ -202,7 +202,7 @@
       else if (node.role === 'LEADER') note = stale || 'leader';
       else if (stale) note = stale;
       else if (node.leader && this.size <= 5) note = `follows node_${node.leader}`;
-      else note = node.role === 'CANDIDATE' ? `candidate, ${node.votes} vote${node.votes === 1 ? '' : 's'}` : meaning.role(node);
+      else note = node.role === 'CANDIDATE' && !state.student ? `candidate, ${node.votes} vote${node.votes === 1 ? '' : 's'}` : meaning.role(node);
       if (condition === 'up' && node.timerOff) note += ' ❚❚';
       write(part.note, note);
       part.note.classList.toggle('warn', Boolean(stale));

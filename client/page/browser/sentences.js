@@ -26,8 +26,13 @@
     return chars.length > MAX_STRING ? `${chars.slice(0, MAX_STRING - 2).join('').replace(/\\+$/, '')}…"` : words;
   }
 
-  const isCut = (/** @type {State} */ state, /** @type {Node} */ a, /** @type {Node} */ b) => (
-    [fold.trouble(state, a.id, b.id), fold.trouble(state, b.id, a.id)].some((trouble) => trouble?.kind === 'cut' || trouble?.words === '100%'));
+  /** @type {(state: State, from: Node, to: Node) => boolean} */
+  function isBlocked(state, from, to) {
+    const trouble = fold.trouble(state, from.id, to.id);
+    return trouble?.kind === 'cut' || trouble?.words === '100%';
+  }
+
+  const isCut = (/** @type {State} */ state, /** @type {Node} */ a, /** @type {Node} */ b) => isBlocked(state, a, b) || isBlocked(state, b, a);
 
   /**
    * Are all links of this node cut?
@@ -45,10 +50,13 @@
     if (alone.length === nodes.length) return 'All links are cut.';
     const isAll = alone.length && cut.every((ends) => ends.some(({ id }) => alone.includes(id)));
     if (isAll) return `${names(alone)} ${alone.length > 1 ? 'are' : 'is'} cut off from the others.`;
-    if (cut.length === 1) return `The link between ${names(cut[0].map(({ id }) => id))} is cut.`;
+    if (cut.length === 1) {
+      const [[a, b], back] = [cut[0], [...cut[0]].reverse()].filter(([from, to]) => isBlocked(state, from, to));
+      return `The link ${back ? `between node_${a.id} and` : `from node_${a.id} to`} node_${b.id} is cut.`;
+    }
     if (cut.length) return `${cut.length} links are cut.`;
     const isSlow = links.some(([a, b]) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
-    return isSlow ? 'A link delays, holds or drops messages.' : 'All links work.';
+    return isSlow ? 'A link delays, holds or drops messages.' : `All links ${nodes.every(({ up }) => up) ? '' : 'between running nodes '}work.`;
   }
 
   /**
@@ -79,8 +87,11 @@
   /** @param {Line} line */
   const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
 
+  /** @param {Line} line that denies a vote. True if the reason is that the voter has an active leader, or is one. */
+  const citesLeader = (line) => line.pre && / leads t| was heard /.test(line.why);
+
   /** @param {Line} line an APPEND or COMMIT line */
-  const entry = (line) => (line.end === 'no-op' ? 'the no-op' : clipped(line.end));
+  const entry = (line) => (line.end === 'no-op' ? 'the no-op' : line.end.includes('"') ? clipped(line.end) : `entry ${line.last.i}`);
   const majority = (/** @type {number} */ count, /** @type {number} */ size) => (count > size / 2 ? ': a majority' : '');
 
   /**
@@ -88,7 +99,7 @@
    * @type {Record<string, (line: Line) => string | undefined>}
    */
   const DID = {
-    start: (line) => (line.term ? 'restarted, with its term and its log from disk' : 'started as a follower'),
+    start: (line) => (line.term ? 'restarted, with its term and its log from disk' : 'started in the follower state'),
     state: (line) => /** @type {Record<string, string>} */ ({
       FOLLOWER: `stepped down: ${meaning.reason(line)}`,
       'PRE-CAND': 'timed out, and asked whether the others would vote (pre-vote)',
@@ -112,10 +123,7 @@
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
     truncate: (line) => `deleted its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: they conflict with the leader's log`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
-    fault(line) {
-      if (line.does === 'timer') return `had its timers ${line.by ? 'resumed' : 'paused'}`;
-      return isPause(line) ? `was paused for ${lasted(line.by)}` : undefined;
-    },
+    fault: (line) => (isPause(line) ? `was paused for ${lasted(line.by)}` : undefined),
     // Only a student's nodes have these.
     passes: (line) => (line.words ? `sent ${clipped(line.words)} to the others` : undefined),
     took(line) {
@@ -161,14 +169,16 @@
     if (line.kind === 'send') return client(line);
     const [, request, reply] = (line.kind === 'other' && REJECTED.exec(line.text)) || [];
     if (request) return rejection(line.node, request, reply);
+    const effect = line.kind === 'fault' && /** @type {Record<string, string>} */ ({ delay: `delayed by ${line.by}`, loss: `dropped at a rate of ${line.by}`, hold: 'held' })[line.does];
+    if (effect) return `Messages from node_${line.node} to ${names(line.peers)} are ${effect}.`;
     if (isNetworkFault(line)) return network(state);
     if (stopped(line) && line.kind !== 'peer') return `node_${stopped(line)} ${fate(line)}.`;
     const words = line.node && did(line);
     if (words && line.kind === 'voteSelf' && nodes.length > 1) return `${names(nodes)} started elections in term ${line.term}. Each voted for itself.`;
     if (words) return `${names(nodes)} ${words}.`;
-    return line.node ? `node_${line.node}: ${meaning.short(line)}` : '';
+    return line.node && state?.student ? `node_${line.node}: ${meaning.short(line)}.` : '';
   }
 
-  const sentences = { clipped, did, isCut, isCutOff, isNetworkFault, isPause, isRejection, names, ofCrash, ofLine, stopped };
+  const sentences = { clipped, did, isBlocked, isCut, isCutOff, citesLeader, isNetworkFault, isPause, isRejection, names, ofCrash, ofLine, stopped };
   Object.assign(Page, { sentences });
 })();

@@ -243,7 +243,7 @@
     const together = lines.slice(Math.max(0, tape.posOf(opening) - 100), tape.posOf(opening)).filter((one) => opening.at - one.at <= TOGETHER);
     const first = tape.posOf((isNetworkFault(opening) && together.find(isNetworkFault)) || opening);
     const status = first > 0 && why.status(tape.stateAt(first));
-    return [...(status ? [{ line: lines[first - 1], words: `Before: ${status}` }] : []), ...steps.filter(({ words }) => words)];
+    return [...(status ? [{ line: lines[first - 1], words: `Before: ${status.replace(/^./, (/** @type {string} */ first) => first.toLowerCase())}` }] : []), ...steps.filter(({ words }) => words)];
   }
 
   Object.assign(Page, { stepsOf });

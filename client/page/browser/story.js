@@ -1,9 +1,10 @@
 // The open story. Until the reader has answered a question, the page shows no lines after it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Play, Tools, Words, meaning, showMenu } = Page;
-  // While Run is on, this many milliseconds pass at a time.
-  const TICK = 500;
+  const { Play, Tools, Words, meaning, runTime, showMenu } = Page;
+  // While Run is on, this many milliseconds pass at a time. Each time the whole story is played again, so Run pauses
+  // by itself after ten minutes.
+  const [TICK, MAX_TICKS] = [500, 1200];
 
   class Story {
     // `page`: its parts `tape`, `view`, `player` and `verdict`. `at()`: how many lines it shows. `look(line)`,
@@ -27,7 +28,7 @@
         answered: () => { if (!page.player.playing) page.goOn(); },
         judge: () => this.ask(),
         now: page.now,
-        undo: (all) => this.play.undo(all),
+        undo: (all) => { this.running = null; this.play.undo(all); },
         branch: (text) => this.play.branch(text),
       });
     }
@@ -46,10 +47,11 @@
       this.running = run;
       this.page.player.stop();
       this.page.touch();
-      for (let continues = false; run && this.running === run; continues = true) {
+      const isOn = () => run !== null && this.running === run;
+      for (let tick = 1; isOn(); tick++) {
         const pause = new Promise((done) => { setTimeout(done, TICK); });
-        const isDone = await this.play.next(() => this.running === run && this.play.advance(TICK, continues));
-        if (!isDone && this.running === run) this.toggleRun();
+        const isDone = await this.play.next(() => isOn() && this.play.advance(TICK, tick > 1, isOn));
+        if ((!isDone || tick === MAX_TICKS) && isOn()) this.toggleRun();
         await pause;
       }
     }
@@ -102,6 +104,7 @@
       const { file, saved } = this.play;
       if (file) document.getElementById('about').textContent = saved ? `${file}, as saved at ${saved}` : file;
       tape.clear(0);
+      story.forEach((line, n) => { if (/^run\b/.test(line)) tape.runs.add(n + 1); });
       tape.add(run.lines.slice(0, this.words.open(run.lines, 0)));
       this.judge();
       const line = place && place.pos && tape.lines[place.pos - 1];
@@ -158,8 +161,7 @@
     // The time that is shown. A `run` command at the end lasts beyond its last line.
     clock(state) {
       const command = this.page.tape.lines.findLast((line) => line.kind === 'story');
-      const [, count, unit] = (this.isOver() && !state.held && /^run (\d+)(m?s)$/.exec(command?.words)) || [];
-      return count ? Math.max(state.at, command.at + count * (unit === 's' ? 1000 : 1)) : state.at;
+      return command && this.isOver() && !state.held ? Math.max(state.at, command.at + runTime(command.words)) : state.at;
     }
 
     // Would the sentence on top answer a question that is open, or that the story is playing towards?

@@ -116,7 +116,6 @@
           line.at -= DAY;
         }
         changed = Math.min(changed, this.insert(line));
-        if (line.kind === 'story' && /^run\b/.test(line.words)) this.runs.add(line.step);
         this.causes.add(line);
         // A claim names the lines that decide it.
         if (line.kind === 'claim') line.causes = this.lines.filter((one) => line.lines.includes(one.raw));

@@ -99,7 +99,8 @@
       const target = [this.chosen && nodes[this.node.value - 1], fold.leader(state), ...nodes].find((node) => node?.up);
       if (target && this.node.value !== String(target.id)) this.node.value = target.id;
       this.append.disabled = !target;
-      this.heal.disabled = !nodes.some((a) => nodes.some((b) => a !== b && fold.trouble(state, a.id, b.id)));
+      // No line shows the cuts of a node that is down.
+      this.heal.disabled = !nodes.some((a) => !a.up || nodes.some((b) => a !== b && fold.trouble(state, a.id, b.id)));
     }
   }
 

@@ -84,7 +84,7 @@
       if (this.words.said === key) return;
       this.words.said = key;
       const { property, why, line, earlier, question } = broken;
-      this.words.replaceChildren(runs, make('b', '', `${property}: `), make('span', '', `${why} `));
+      this.words.replaceChildren(runs, make('b', '', `Violated: ${property}: `), make('span', '', `${why} `));
       for (const raw of [earlier, line]) {
         if (raw) this.words.append(button(raw.slice(0, 19), () => this.on.look(raw), 'cause'));
       }

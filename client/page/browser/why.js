@@ -54,10 +54,12 @@
    * @param {Node} node
    */
   function candidacy(state, node) {
+    // The calls of a student's node do not show which votes it has counted.
+    if (state.student) return `node_${node.id} has requested votes in term ${node.term}.`;
     const role = isPre(node) ? `a pre-candidate: it asks whether it could win term ${node.term + 1}` : `a candidate in term ${node.term}`;
     if (node.votes >= needs(state)) return `node_${node.id} is ${role}. It has ${tally(node)}, a majority.`;
-    const silent = state.student ? [] : state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
-    return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, silent.length && `No reply from ${grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer))}.`);
+    const silent = state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
+    return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, silent.length && `No reply has arrived from ${grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer))}.`);
   }
 
   /**
@@ -84,7 +86,7 @@
    */
   function splitVote(state) {
     const rivals = candidates(state).filter((node) => !isPre(node));
-    if (rivals.length < 2 || rivals[0].votes >= needs(state) || currentLeader(state)?.term >= rivals[0].term) return '';
+    if (state.student || rivals.length < 2 || rivals[0].votes >= needs(state) || currentLeader(state)?.term >= rivals[0].term) return '';
     const [{ term }] = rivals;
     const counts = [...new Set(rivals.map(tally))].map((votes) => {
       const nodes = rivals.filter((node) => tally(node) === votes);
@@ -105,6 +107,7 @@
     const [up, running] = [upNodes(state), candidates(state)];
     const stepDown = steppedDown(up.filter((node) => node.steppedDown).sort((a, b) => b.steppedDown.n - a.steppedDown.n)[0]);
     if (up.every((node) => reach(state, node).length < needs(state))) return join(stepDown, `No node can reach a majority of ${needs(state)} nodes, because links are cut.`);
+    if (state.student) return join('No node acts as the leader.', running.length && `${ids(running)} requested votes in term ${running[0].term}.`);
     // In a split vote, the candidates deny each other their votes. That is explained as a whole.
     const split = splitVote(state);
     const denial = running.flatMap(denials).find(({ why }) => !split || !why.startsWith('already voted'));
@@ -133,7 +136,7 @@
     const head = `Only ${up.length} of ${state.nodes.length} nodes ${up.length > 1 ? 'are' : 'is'} ${word}.`;
     const entry = lead && uncommitted(state, lead);
     if (lead) return join(head, entry ? explain(state, entry) : `node_${lead.id} is still the leader, but a commit needs ${needs(state)} nodes.`);
-    if (!node || node.votes >= needs(state)) return join(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
+    if (!node || state.student || node.votes >= needs(state)) return join(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
     const result = isPre(node) ? `it starts no election, and stays in term ${node.term}` : node.preVote ? 'it cannot become the leader' : 'each timeout starts a new term';
     // A node may have voted before it stopped.
     const voters = state.nodes.filter((/** @type {Node} */ peer) => peer.up || node.ballots[peer.id] === true || silence(state, node, peer) === 'reply in flight');
@@ -160,6 +163,8 @@
    * @returns {string}
    */
   function blocker(state) {
+    const leaders = upNodes(state).filter(({ role, term }) => role === 'LEADER' && term === fold.leader(state).term);
+    if (leaders.length > 1 && !state.student) return `Term ${leaders[0].term} has ${leaders.length} leaders: ${ids(leaders)}.`;
     if (upNodes(state).length < needs(state)) return noMajority(state);
     if (upNodes(state).some((node) => !node.known || !node.heard)) return '';
     const lead = currentLeader(state);
@@ -177,20 +182,42 @@
   }
 
   /**
+   * Says that this node gets no heartbeats from this leader, if a reason is known; or returns ''.
+   * @type {(state: State, node: Node, lead: Node | undefined) => string}
+   */
+  function noHeartbeats(state, node, lead) {
+    const cause = lead && (!lead.up ? fold.absence(lead) : sentences.isBlocked(state, lead, node) && 'link cut');
+    return cause ? `node_${node.id} receives no heartbeats from node_${lead.id} (${cause}).` : '';
+  }
+
+  /**
+   * A pre-candidate that is cut off from a working leader. It retries often, so this names no single denial.
+   * @param {State} state
+   */
+  function cutOffPreCandidate(state) {
+    const lead = currentLeader(state);
+    const node = upNodes(state).find((one) => isPre(one) && noHeartbeats(state, one, lead));
+    if (!node) return '';
+    const voters = Object.values(node.denials).filter((line) => sentences.citesLeader(line) && line.term === lead.term).map((line) => line.node);
+    return join(noHeartbeats(state, node, lead), voters.length ? `${sentences.names(voters)} denied its pre-vote, because the leader was still active.` : 'It has timed out, and asks for pre-votes.');
+  }
+
+  /**
    * What is worth explaining although the cluster works, or ''.
    * @param {State} state
    * @returns {string}
    */
   function aside(state) {
     if (state.student) return '';
-    const [denial] = upNodes(state).flatMap(denials);
+    const [[denial], cutOff] = [upNodes(state).flatMap(denials), cutOffPreCandidate(state)];
+    if (cutOff.includes(' denied ')) return cutOff;
     if (denial) return sentences.ofLine(denial);
     const former = upNodes(state).find((node) => node.steppedDown);
     if (former) return join(steppedDown(former), stranded(state, former));
     const lost = state.nodes.map((/** @type {Node} */ node) => stranded(state, node)).find(Boolean);
     // A candidate of an older term has lost its election, and learns that from the next heartbeat.
     const node = candidates(state).find((one) => isPre(one) || one.term > currentLeader(state)?.term);
-    return lost || (state.notice && explain(state, state.notice)) || (node ? candidacy(state, node) : '');
+    return lost || (state.notice && explain(state, state.notice)) || cutOff || (node ? candidacy(state, node) : '');
   }
 
   /**
@@ -234,14 +261,15 @@
       const head = `${name} is the leader of term ${node.term}.`;
       if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: no message has told it of term ${state.top}.`;
       const words = stalled(state, node);
-      return words.startsWith(name) ? words : join(head, words || (!state.student && `Its commitIndex is ${node.commit}.`));
+      return words.startsWith(name) ? words : join(head, words || (node.commit && `Its commitIndex is ${node.commit}.`));
     }
     const denial = upNodes(state).flatMap(denials).find((line) => line.node === node.id);
     const timer = node.timerOff ? 'Its timers are paused.' : node.high > 0 && `The ring is its election timeout: random in ${node.low / 1000}–${node.high / 1000} s, and reset by each heartbeat.`;
     return join(
-      steppedDown(node) || `${name} is a follower${node.leader ? ` of node_${node.leader}` : ''} in term ${node.term}.`,
+      steppedDown(node) || `${name} is a follower${node.leader ? ` of node_${node.leader}` : ''}${state.student ? '' : ` in term ${node.term}`}.`,
       node.pausedUntil > state.at && 'It is paused.',
-      (denial && sentences.ofLine(denial)) || (node.missing && `It lost the committed entry ${node.missing}, and cannot start an election without it.`) || lag(state, node) || timer,
+      (denial && sentences.ofLine(denial)) || (node.missing && `It lost the committed entry ${node.missing}, and cannot start an election without it.`) || lag(state, node)
+        || noHeartbeats(state, node, state.nodes[node.leader - 1]) || timer,
     );
   }
 

@@ -2,7 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, levels, make, meaning, say } = Page;
-  const STUDENT_HINT = 'Click the clock beside a node to let it run until it calls another node. Click a message to deliver it.';
+  const STUDENT_HINT = 'Click Run, or the clock beside a node to let it run until it calls another node. Click a message to deliver it.';
   const HINT = 'Click Run to let time pass, or the clock beside a node to make it time out. Click a message to deliver it.';
 
   // Words are `# a text`, `? a question | the right answer | a wrong one`, or `? a question` for the judge. `answer`:

@@ -72,7 +72,7 @@ fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
     // With the keyboard: Enter leads from the node to its buttons, and an action or Escape back.
     lab.kill(old);
     lab.start_node(old);
-    browser.wait(&says(&format!("node_{old} restarted with its log. commitIndex is not saved")));
+    browser.wait(&says(&format!("node_{old} restarted with its log. commitIndex is volatile")));
     let node = format!("document.querySelector('[data-node=\"{old}\"]')");
     browser.run(&format!("{node}.focus()"));
     browser.press(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
@@ -123,12 +123,12 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
         ),
         (
             format!("{led}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
-            "so it learned it again from a leader. node_1 is the leader of term 1.",
+            "the node learned it again from a leader. node_1 is the leader of term 1.",
             &["node_3 restarted", "received the entries that it lacked, up to index 3"],
         ),
         (
             format!("{led}cut 1->2\nrun 12s"),
-            "node_3 denied node_2 its pre-vote: it had heard from the leader, node_1, ",
+            "node_2 receives no heartbeats from node_1 (link cut). node_1 and node_3 denied its pre-vote",
             &["node_2 retried the pre-vote.", "node_3 denied node_2"],
         ),
         (format!("{split}heal\nrun 3s"), "Split vote in term 2", &split_steps),

@@ -297,6 +297,7 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
     browser.wait(&format!("/Solved in .* moves. The minimum is 6./.test({STORY})"));
     browser.wait(verdict);
     browser.wait(&lesson);
+    browser.wait(&says(" leaders: node_"));
     is_readable(&browser);
     click(&browser, "Copy the link");
     browser.wait(&format!("{STORY}.includes('#story._23.Twins')"));

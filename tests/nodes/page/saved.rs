@@ -51,7 +51,7 @@ fn a_log_with_two_runs_is_named_so_and_its_page_says_that_it_needs_scripts() {
     fs::write(&log, runs.concat()).unwrap();
     let (_replay, url) = Client::replay(&log);
     browser.open(&url);
-    browser.wait("document.querySelector('#verdict .words').textContent.startsWith('2 runs; one vote')");
+    browser.wait("document.querySelector('#verdict .words').textContent.startsWith('2 runs; Violated: one vote')");
     browser.run("Page.run.saved().then(text => { Page.file = text; })");
     browser.wait("Page.file");
     fs::write(&page, browser.value("Page.file")).unwrap();

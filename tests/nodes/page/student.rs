@@ -114,6 +114,8 @@ fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
     browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
     browser.wait(&format!("{STORY}.includes('when two nodes start an election in the same term')"));
+    browser.run("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
+    browser.wait(&says("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
     // A story of the exam opens where it is wrong.
     let twice = good.replace("        return granted", "        return True");
     assert_ne!(twice, good);

@@ -4,7 +4,8 @@ const { Page } = globalThis;
 
 // The moment that is checked. `nodes`: their real states, by id. `past`: the same after each earlier command, and now.
 // `cuts`: the cut links, like `1>2`. `messages`: those in flight. `committed`: all entries that were ever committed.
-let nodes, past, cuts, messages, committed;
+// `output`: the log output so far.
+let nodes, past, cuts, messages, committed, output;
 
 const all = () => nodes.slice(1);
 const up = () => all().filter((node) => node.up);
@@ -13,6 +14,7 @@ const named = (text) => (text.match(/node_\d/g) || []).map((name) => nodes[name[
 const same = (a, b) => a.length === b.length && a.every((one) => b.includes(one));
 const isCut = (from, to) => cuts.has(`${from.id}>${to.id}`);
 const reach = (node) => up().filter((peer) => peer === node || !(isCut(node, peer) || isCut(peer, node)));
+const cutLinks = (among) => among.flatMap((a) => among.filter((b) => a.id < b.id && (isCut(a, b) || isCut(b, a)))).length;
 const last = (node) => node.log.at(-1) || node.base;
 const isBehind = (a, b) => (last(a).t - last(b).t || last(a).i - last(b).i) < 0;
 const votes = (node) => Object.values(node.ballots).filter(Boolean).length;
@@ -23,8 +25,8 @@ const key = ({ i, t }) => `${i}@${t}`;
 const holds = (node, entry) => (entry.i <= node.base.i ? committed.has(key(entry)) : node.log.some((own) => key(own) === key(entry)));
 const holders = (entry) => all().filter((node) => holds(node, entry));
 const ever = (node, fits) => past.some((then) => fits(then[node.id]));
-// A leader's no-op proves its election. A short leadership may begin and end within one command.
-const hasLed = (node, term) => ever(node, (then) => leads(then, term) || (then.vote === node.id && then.term === +term) || last(then).t === +term);
+// What begins and ends within one command is only in the log output.
+const hasLed = (node, term = '\\d+') => new RegExp(`node_${node.id} t${term} +LEADER +STATE`).test(output);
 const flies = (from, to, form) => messages.some((one) => one.from === from.id && one.to === to.id && form.test(one.text));
 
 // What the current sentence has named so far: entries with this index and text, a candidate, a node.
@@ -34,6 +36,7 @@ let entry, candidate, subject;
 function explains(list, expected, senders, inbound) {
   const why = {
     down: (node) => !node.up,
+    up: (node) => node.up,
     'link cut': (node) => senders.every((other) => (inbound === true ? isCut(node, other) : isCut(other, node) || (inbound === 'both' && isCut(node, other)))),
     'AppendEntries in flight': (node) => senders.some((other) => flies(other, node, /^append-entries .*entries=[1-9]/)),
     'InstallSnapshot in flight': (node) => senders.some((other) => flies(other, node, /^install-snapshot /)),
@@ -57,7 +60,7 @@ const CLAIMS = [
   ['An election needs (\\d) votes\\.', (count) => +count === majority()],
   [`${N} is still the leader, but a commit needs (\\d) nodes\\.`, (name, count) => leads(node(name)) && +count === majority()],
   [`${N} has (\\d) (pre-)?votes? and needs (\\d)\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
-  [', so each timeout starts a new term\\.', () => !nodes.preVote],
+  [', so each timeout starts a new term\\.', () => !nodes.preVote && mayGet(candidate) < majority()],
   [', so it starts no election, and stays in term (\\d+)\\.', (term) => candidate.term === +term && mayGet(candidate) < majority()],
   [', so it cannot become the leader\\.', () => mayGet(candidate) < majority()],
   ['No node can reach a majority of (\\d) nodes, because links are cut\\.', (count) => +count === majority() && up().every((one) => reach(one).length < count)],
@@ -70,7 +73,9 @@ const CLAIMS = [
   [`${N} is a candidate in term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'candidate' && candidate.term === +term],
   [`${N} is a pre-candidate: it asks whether it could win term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'pre-candidate' && candidate.term === term - 1],
   ['It has (\\d) (?:pre-)?votes? and needs (\\d)\\.', (count, needs) => votes(candidate) === +count && +needs === majority()],
-  [`No reply from ${LIST}\\.`, (list) => named(list).every(({ id }) => !(id in candidate.ballots)) && explains(list, named(list), [candidate], 'both')],
+  [`No reply has arrived from ${LIST}\\.`, (list) => explains(list, all().filter((one) => !(one.id in candidate.ballots)
+    // A denial counts as a reply, even if it has not arrived.
+    && (named(list).includes(one) || !new RegExp(`node_${one.id} t.*denied to node_${candidate.id}`).test(output))), [candidate], 'both')],
   ['(Split vote|Several candidates) in term (\\d+): (.*?), and a candidate needs (\\d)\\.', (kind, term, list, needs) => +needs === majority()
     && same(named(list), up().filter((one) => one.role === 'candidate' && one.term === +term)) && named(list).length > 1
     && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
@@ -86,19 +91,19 @@ const CLAIMS = [
   [`${DENIED}the request had the stale term (\\d+), and its own term was (\\d+)\\.`, (voter, asker, asked, own) => node(asker).term === +asked && +own > asked && node(voter).term >= own],
   [`${DENIED}it had heard from the leader, ${N}, [\\d.]+ m?s before\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
   [`${DENIED}it was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],
+  [`${N} receives no heartbeats from ${N} \\((down|link cut)\\)\\.`, (name, lead, why) => (candidate = node(name)).up && hasLed(node(lead)) && (why === 'down' ? !node(lead).up : isCut(node(lead), candidate))],
+  ['It has timed out, and asks for pre-votes\\.', () => candidate.role === 'pre-candidate'],
+  [`${LIST} denied its pre-vote, because the leader was still active\\.`, (list) => candidate.role === 'pre-candidate'
+    && named(list).every(({ id }) => new RegExp(`node_${id} t${leader().term} .*denied to node_${candidate.id}: .*(leads|was heard)`).test(output))],
   [`With these logs, only ${LIST} can win an election\\.`, (list) => !named(list).includes(candidate) && mayGet(candidate, (voter) => !isBehind(candidate, voter)) < majority()
     && same(named(list), up().filter((one) => reach(one).filter((voter) => !isBehind(one, voter)).length >= majority()))],
-  [`${N} stepped down: it had no reply from a majority for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject, last(subject).t)],
-  [`${N} stepped down: it saw the newer term (\\d+) in a message from ${N}\\.`, (name, term, other) => (subject = node(name)).up && !leads(subject) && subject.term >= term && node(other).term >= term],
+  [`${N} stepped down: it had no reply from a majority for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject)],
+  [`${N} stepped down: it saw the newer term (\\d+) in a message from ${N}\\.`, (name, term, other) => (subject = node(name)).up && !leads(subject) && hasLed(subject) && subject.term >= term && node(other).term >= term],
   [`${N} still acts as the leader of term (\\d+), but too many nodes are in a later term\\.`, (name, term) => leads(node(name), term) && !leader()],
   [`${N} is the leader of term (\\d+)\\.`, (name, term) => leads(subject = node(name), term)],
 
   // Entries. Several may have had this index and this text, so each claim narrows them down.
-  ['Entry (\\d+) \\((.*?)\\)', (i, w) => {
-    entry = past.flatMap((then) => then.slice(1).flatMap(({ log }) => log)).filter((one) => one.i === +i && one.w === w);
-    // A no-op can be appended and overwritten within one command. No node has this stand-in for it.
-    return entry.push(...(w === 'no-op' ? [{ i: +i, t: 0, w }] : []));
-  }],
+  ['Entry (\\d+) \\((.*?)\\)', (i, w) => (entry = [...output.matchAll(new RegExp(`LEADER +APPEND +${i}@(\\d+) ${w}`, 'g'))].map(([, t]) => ({ i: +i, t: +t, w }))).length],
   ['is committed', () => narrow((one) => committed.has(key(one)))],
   ['(?:is not|was never) committed', () => narrow((one) => !committed.has(key(one)))],
   [': it is on (\\d) of (\\d) nodes\\.?', (count, size) => +size === all().length && narrow((one) => holders(one).length === +count)],
@@ -110,10 +115,11 @@ const CLAIMS = [
   [`, but it is from term (\\d+), and ${N} is the leader of term (\\d+)\\.`, (old, name, term) => leads(node(name), term) && old < +term && narrow((one) => one.t === +old)],
   ['A leader commits such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
   [', but no leader can commit it now\\.', () => narrow((one) => !leader() || !holds(leader(), one))],
-  [`: it is on ${LIST}, but not on ${N}, the leader of term (\\d+)\\.`, (list, name, term) => leads(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  [`: it is on ${LIST}, but not on the leader, ${N}\\.`, (list, name) => node(name) === leader() && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
   [`(: only|, although) ${LIST} had it\\. ${N}, the leader of term (\\d+), overwrote it\\.`, (only, list, name, term) => hasLed(node(name), term)
     && narrow((one) => one.t !== +term && !holders(one).length && (only !== ': only' || all().every((other) => named(list).includes(other) || !ever(other, (then) => then.log.some((own) => key(own) === key(one))))))],
   [`: ${N}, the leader of term (\\d+), overwrote it, and it remains only on ${LIST}\\.`, (name, term, list) => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  ['The same string was (committed|appended again) at index (\\d+)\\.', (verb, i) => all().some(({ log }) => log.some((one) => one.i === +i && one.w === entry[0].w && committed.has(key(one)) === (verb === 'committed')))],
   ['Send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
 
   // One node
@@ -128,16 +134,17 @@ const CLAIMS = [
   // The last event
   [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => hasLed(node(name), term) && +count === majority() && +size === all().length
     && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
+  [`It timed out while ${N} was still the leader of term (\\d+)\\.`, (name, term) => hasLed(node(name), term)],
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): it is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), voted for itself, and sent RequestVote\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
-  [`${N} (started|restarted with its log)\\.`, (name, verb) => (subject = node(name)).up && (verb === 'started' || last(subject).i > 0)],
-  ['commitIndex is not saved, so it (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > subject.base.i],
+  [`${N} (?:re)?started( with its log)?\\.`, (name, log) => (subject = node(name)).up && (!log || last(subject).i > 0)],
+  ['commitIndex is volatile: the node (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > past.findLast((then) => !then[subject.id].up)[subject.id].base.i],
   [`${N} did not store (".*?"): it was not the leader, and (?:redirected the client to ${N}|knew of none)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
-  ['All links work\\.', () => up().every((one) => reach(one).length === up().length)],
+  ['All links (between running nodes )?work\\.', (running) => (running ? cutLinks(up()) : cuts.size) === 0],
   [`${LIST} (?:is|are) cut off from the others\\.`, (list) => named(list).every((one) => !one.up || reach(one).length === 1)],
-  [`The link between ${N} and ${N} is cut\\.`, (a, b) => isCut(node(a), node(b)) || isCut(node(b), node(a))],
-  ['(\\d+) links are cut\\.', (count) => count <= cuts.size],
+  [`The link (between|from) ${N} (?:and|to) ${N} is cut\\.`, (way, a, b) => isCut(node(a), node(b)) && (!node(b).up || isCut(node(b), node(a)) === (way === 'between'))],
+  ['(\\d+) links are cut\\.', (count) => cutLinks(up()) <= count && count <= cutLinks(all())],
 ].map(([pattern, isTrue]) => ({ form: new RegExp(`^${pattern} ?`), isTrue, isUsed: false }));
 
 function narrow(fits) {
@@ -192,6 +199,7 @@ globalThis.checkStory = async ({ story, states }) => {
     followCuts(commands[step - 1]);
     for (const one of up()) one.log.filter(({ i }) => i <= one.commit).forEach((own) => committed.add(key(own)));
     view.pos = tape.lines.findLastIndex((line) => line.step === step) + 1;
+    output = tape.lines.slice(0, view.pos).map(({ raw }) => raw).join('\n');
     const state = page.scene(Page.run.state());
     messages = page.play.messages.filter(({ sent, gone }) => sent <= step && (gone ?? Infinity) > step);
     const headline = Page.headline(state, Page.lastEvent(tape, view.pos, state), null);

@@ -8,11 +8,11 @@ use raft_lab::types::{Command as EntryCommand, Entry, Persistent, Role};
 use super::*;
 use crate::common::web::json::Json;
 
-const STORIES: u64 = 60;
+const STORIES: u64 = 70;
 const COMMANDS: usize = 40;
 
 /// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
-const OPENINGS: [&str; 10] = [
+const OPENINGS: [&str; 14] = [
     "lab 3 pre-vote=on",
     "lab 3 pre-vote=off",
     "lab 4 pre-vote=on",
@@ -23,8 +23,14 @@ const OPENINGS: [&str; 10] = [
     "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut *->1\ntimer 2\ndeliver 2->3\ncrash 2",
     // An entry of an earlier term reaches a majority (Figure 8).
     "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\ndeliver 2->1\ndeliver 1->2\ncrash 1\ntimer 2\ndeliver 2->3\ndeliver 3->2",
+    // A snapshot replaces an uncommitted string.
+    "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nsnapshot 2\nheal\nrun 5s",
     // An entry is overwritten on one of the two nodes that have it.
     "lab 5 pre-vote=off\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver 1->2\ndrop 1->*\ncrash 1\ntimer 3\ndeliver",
+    // A client sends its string again, to the next leader.
+    "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nappend 2 \"x\"\ndeliver",
+    "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->2\nrun 12s",
+    "lab 3 pre-vote=on\ntimer 1\ndeliver 1->2\ndeliver 2->1\ncrash 2 3",
 ];
 
 /// Returns a random command, which may be impossible at this point of the story.
@@ -179,6 +185,19 @@ fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
     click(&browser, "pause");
     click(&browser, "node_1: down");
     browser.wait(&says("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
+
+    // A step of Run that is still being computed does not undo a change of the address.
+    browser.run(
+        "const real = fetch;
+         globalThis.fetch = (...given) => {
+             globalThis.fetch = real;
+             return real(...given).then(answer => new Promise(done => { Page.finish = () => done(answer) }));
+         }",
+    );
+    click(&browser, "Run");
+    browser.wait("Page.finish");
+    browser.run("location.hash = '#figure8'; Page.finish()");
+    browser.wait("location.hash === '#figure8' && story.innerText.startsWith('Figure 8')");
 
     // If the nodes have a bug, the sentence states facts, but not the rule that the bug violates.
     browser.run("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
