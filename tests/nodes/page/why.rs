@@ -8,11 +8,11 @@ use raft_lab::types::{Command as EntryCommand, Entry, Persistent, Role};
 use super::*;
 use crate::common::web::json::Json;
 
-const STORIES: u64 = 70;
+const STORIES: u64 = 75;
 const COMMANDS: usize = 40;
 
 /// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
-const OPENINGS: [&str; 14] = [
+const OPENINGS: [&str; 15] = [
     "lab 3 pre-vote=on",
     "lab 3 pre-vote=off",
     "lab 4 pre-vote=on",
@@ -23,6 +23,8 @@ const OPENINGS: [&str; 14] = [
     "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut *->1\ntimer 2\ndeliver 2->3\ncrash 2",
     // An entry of an earlier term reaches a majority (Figure 8).
     "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\ndeliver 2->1\ndeliver 1->2\ncrash 1\ntimer 2\ndeliver 2->3\ndeliver 3->2",
+    // Only one acknowledgement has arrived.
+    "lab 5 pre-vote=off\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver 1->*\ndeliver 2->1",
     // A snapshot replaces an uncommitted string.
     "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nsnapshot 2\nheal\nrun 5s",
     // An entry is overwritten on one of the two nodes that have it.
