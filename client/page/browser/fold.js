@@ -8,7 +8,7 @@
   const MAX_FATES = 100;
 
   // What a node loses when it restarts. `ballots`: for each voter in this round of a candidate, true if its vote has
-  // arrived, or the line in which it denied its vote. `denials`: the last such line of each voter, from any round.
+  // arrived, else the line in which it denied its vote, or false. `denials`: each voter's last such line, of any round.
   // `preVote`: the round began with a pre-vote. `steppedDown`: the line in which it gave up the leadership, until it
   // knows a leader again. `missing`: a committed entry that it has lost, and waits for.
   const FORGOTTEN = { ballots: {}, denials: {}, preVote: false, steppedDown: null, missing: '' };
@@ -230,8 +230,11 @@
     denied,
     granted: (state, node, line) => {
       if (!line.pre) Object.assign(node, { resetAt: line.at, votedFor: line.peer });
+      // The voter may have denied an earlier request of the same term.
+      const candidate = of(state, line.peer);
+      if (candidate.ballots[node.id]?.kind) candidate.ballots = { ...candidate.ballots, [node.id]: false };
       // A student's candidate has no line for each vote, so the line of the voter counts.
-      if (state.student) of(state, line.peer).votes++;
+      if (state.student) candidate.votes++;
     },
     passes: takes,
     took: takes,

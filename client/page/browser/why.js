@@ -59,7 +59,8 @@
     const role = isPre(node) ? `a pre-candidate: it asks whether it could win term ${node.term + 1}` : `a candidate in term ${node.term}`;
     if (node.votes >= needs(state)) return `node_${node.id} is ${role}. It has ${tally(node)}, a majority.`;
     const silent = state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
-    return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, silent.length && `No reply has arrived from ${grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer))}.`);
+    const list = grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer));
+    return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, list && `No reply has arrived from ${list}.`);
   }
 
   /**

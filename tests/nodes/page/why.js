@@ -85,9 +85,9 @@ const CLAIMS = [
   [`${DENIED}it had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
     && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
   [`${DENIED}its own log was more up-to-date \\(last index (\\d+) against (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
-    && key(last(candidate = node(asker))) === `${other}@${term}` && !isBehind(node(voter), { log: [{ i: +own, t: +term }] })],
+    && ever(candidate = node(asker), (then) => key(last(then)) === `${other}@${term}`) && !isBehind(node(voter), { log: [{ i: +own, t: +term }] })],
   [`${DENIED}its own log was more up-to-date \\(last term (\\d+) against (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other) => +own > other
-    && last(candidate = node(asker)).t === +other && last(node(voter)).t >= own],
+    && ever(candidate = node(asker), (then) => last(then).t === +other) && last(node(voter)).t >= own],
   [`${DENIED}the request had the stale term (\\d+), and its own term was (\\d+)\\.`, (voter, asker, asked, own) => node(asker).term === +asked && +own > asked && node(voter).term >= own],
   [`${DENIED}it had heard from the leader, ${N}, [\\d.]+ m?s before\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
   [`${DENIED}it was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],

@@ -51,7 +51,9 @@ fn random_command(random: &mut Random, cluster: &Inspector, number: usize) -> St
         13..=15 => format!("append {leader} \"s{number}\""),
         16 => format!("append {a} \"s{number}\""),
         17 => format!("crash {}", if random.one_in(2) { a } else { leader }),
-        18..=19 => format!("restart {a}"),
+        // A restart that fails would still advance the clock.
+        18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == a && raft.is_none()) => format!("restart {a}"),
+        18..=19 => "deliver".to_string(),
         20 => format!("cut {a}->{b}"),
         21 => [format!("cut {leader}->* *->{leader}"), format!("cut *->{leader}")][random.below(2) as usize].clone(),
         22 => "heal".to_string(),
