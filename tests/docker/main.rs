@@ -56,8 +56,9 @@ fn the_labs_runs() {
             until(&format!("`up` shows that {node} follows"), || (shown(&follows) > before).then_some(()));
         }
     }
-    assert!(shown(&[" START ", "log through"]) >= 3, "`up` shows each restart");
+    // Compose 1 attaches to a restarted container only after its start, so it may miss the first lines.
     let is_compose_1 = said(&mut compose(&["version", "--short"])).starts_with("1.");
+    assert!(is_compose_1 || shown(&[" START ", "log through"]) >= 3, "`up` shows each restart");
     assert_eq!(shown(&["lab ", " HEARTBEAT "]) == 0, is_compose_1, "Compose 1 needs no repeated lines");
     verified(&said(&mut compose_of(5, &["logs", "--no-color"])), &["typical run", "dead leader", "dead follower"]);
     // Without its command and without any node, `lab` is still there.
