@@ -54,7 +54,9 @@ impl Process {
         sender: SyncSender<T>,
     ) -> Result<Process, Failure> {
         let mut command = again();
-        command.arg("node").args(arguments).env_clear();
+        command.arg("node").args(arguments);
+        // Only the arguments configure the node. Other variables stay: Windows cannot open a socket without SystemRoot.
+        settings::variables().for_each(|name| _ = command.env_remove(name));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
         let (stderr, stdout) = (child.stderr.take(), child.stdout.take());

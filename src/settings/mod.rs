@@ -128,6 +128,12 @@ const SETTINGS: [Setting; 11] = [
         .help("Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR"),
 ];
 
+/// Returns the names of the environment variables that hold a node's settings.
+#[doc(hidden)]
+pub fn variables() -> impl Iterator<Item = &'static str> {
+    SETTINGS.iter().map(|setting| setting.variable)
+}
+
 const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 
 /// Parses the command line (without the program name) and the environment. An empty variable counts as unset, because
