@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::mpsc::SyncSender;
 
 use raft_lab::program::again;
@@ -41,9 +41,16 @@ pub fn parse_settings(command: &str, arguments: &[String]) -> Result<Settings, F
 pub struct Process {
     pub node: NodeId,
     child: Child,
-    /// This program has killed it. Its last lines may still come.
-    killed: bool,
-    exit_status: Option<ExitStatus>,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Running,
+    /// It was killed, or has crashed on request, so a new start will work. Its last lines may still come.
+    Stopped,
+    /// It exited by itself with an error, so a new start would fail, too.
+    Failed,
 }
 
 impl Process {
@@ -61,7 +68,7 @@ impl Process {
         let mut child = command.spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
         let (stderr, stdout) = (child.stderr.take(), child.stdout.take());
         // If something fails after this, the node ends, too.
-        let process = Process { node, child, killed: false, exit_status: None };
+        let process = Process { node, child, state: State::Running };
         let (pid, stderr_sender) = (process.pid(), sender.clone());
         let stderr_thread = start_thread("errors", move || forward(node, stderr, &stderr_sender))?;
         start_thread("output", move || {
@@ -78,41 +85,41 @@ impl Process {
     }
 
     pub fn is_running(&self) -> bool {
-        self.exit_status.is_none() && !self.killed
+        self.state == State::Running
     }
 
-    /// It ended by itself with an error, so a new start would fail, too. The exit code 137 is that of a kill, and of
-    /// the fault `crash`: then a new start works.
     pub fn has_failed(&self) -> bool {
-        self.exit_status.is_some_and(|status| status.code().is_some_and(|code| code != 137))
+        self.state == State::Failed
     }
 
     /// Kills it at once, as `kill -9` does. [`FeedItem::Exited`] follows.
     pub fn kill(&mut self) {
-        self.killed = true;
+        if self.is_running() {
+            self.state = State::Stopped;
+        }
         // An error means that it has ended already.
         let _ = self.child.kill();
     }
 
     /// Makes sure that the process has ended, and returns how.
     pub fn reap(&mut self) -> String {
+        let was_running = self.is_running();
         self.kill();
-        match self.child.wait() {
-            Ok(status) => {
-                self.exit_status = Some(status);
-                format!("has exited ({status})")
-            }
-            Err(error) => format!("has an unknown exit status: {error}"),
+        let status = match self.child.wait() {
+            Ok(status) => status,
+            Err(error) => return format!("has an unknown exit status: {error}"),
+        };
+        // The exit code alone does not tell: on Windows, a killed process has code 1. The fault `crash` exits with 137.
+        if was_running && status.code().is_some_and(|code| code != 137) {
+            self.state = State::Failed;
         }
+        format!("has exited ({status})")
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if self.exit_status.is_none() {
-            self.kill();
-            let _ = self.child.wait();
-        }
+        self.reap();
     }
 }
 
