@@ -1,8 +1,10 @@
 //! Writes to standard output and standard error, and maps command failures to exit codes.
 
 use std::fmt::Display;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::process::ExitCode;
+
+use raft_lab::event::paint::is_ansi_terminal;
 
 /// Why a command did not do its task.
 #[derive(Debug)]
@@ -84,14 +86,14 @@ pub fn report(text: impl Display) {
 }
 
 /// A line that shows progress, and is rewritten in place. It appears only if it is wanted and standard error is a
-/// terminal.
+/// terminal that can erase it.
 pub struct ProgressLine {
     is_enabled: bool,
 }
 
 impl ProgressLine {
     pub fn new(enabled: bool) -> ProgressLine {
-        ProgressLine { is_enabled: enabled && io::stderr().is_terminal() }
+        ProgressLine { is_enabled: enabled && is_ansi_terminal(&io::stderr()) }
     }
 
     pub fn show(&self, text: impl Display) {

@@ -1,9 +1,9 @@
 //! Assigns each node a colour, to make interleaved log lines easier to tell apart.
 
 use std::env;
-use std::io::{self, IsTerminal};
+use std::io;
 
-use raft_lab::event::paint::unwanted;
+use raft_lab::event::paint::{is_ansi_terminal, unwanted};
 use raft_lab::settings::Color;
 use raft_lab::types::NodeId;
 
@@ -15,7 +15,7 @@ const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
 /// Should standard output have colours? Yes on a terminal, unless the environment says no.
 pub fn use_colors() -> bool {
-    io::stdout().is_terminal() && !unwanted(env_var)
+    is_ansi_terminal(&io::stdout()) && !unwanted(env_var)
 }
 
 /// Would a node of Compose print colours in this environment?

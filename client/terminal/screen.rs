@@ -2,8 +2,9 @@
 
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::{fs, io, thread};
 
+use raft_lab::event::paint::is_ansi_terminal;
 use raft_lab::text::unpoisoned;
 
 use super::width;
@@ -24,7 +25,7 @@ impl Screen {
     /// Ask before each write: the window may be resized, and a job in the background shares it with the shell.
     pub fn current() -> Screen {
         let width = width::columns_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
-        let can_rewrite = env::var_os("TERM").is_none_or(|term| term != "dumb") && !in_background();
+        let can_rewrite = is_ansi_terminal(&io::stdout()) && !in_background();
         Screen { width, is_rewritable: !was_suspended() && can_rewrite }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! A [`Fact`] is the payload of a log line, and a [`Mark`] is the checksum tag at its end.
 
+use std::env;
 use std::fmt::Write;
+use std::io::IsTerminal;
 
 use crate::event::mark::Mark;
 use crate::event::{Event, Fact};
@@ -15,6 +17,13 @@ const DIM: &str = "\x1b[2m";
 /// Returns true if colours are unwanted, that is, if the environment has a non-empty `NO_COLOR` or `TERM=dumb`.
 pub fn unwanted(env_var: impl Fn(&str) -> Option<String>) -> bool {
     env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
+}
+
+/// Returns true if `stream` is a terminal that interprets escape codes. The classic Windows console prints them as
+/// text. It sets neither `TERM` nor `WT_SESSION`, the variable of Windows Terminal.
+#[doc(hidden)]
+pub fn is_ansi_terminal(stream: &impl IsTerminal) -> bool {
+    stream.is_terminal() && env::var_os("TERM").or(env::var_os("WT_SESSION")).is_some_and(|name| name != "dumb")
 }
 
 /// Returns the colour code of a role. Followers have none, because they print most of the lines.
