@@ -10,16 +10,14 @@ use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
+use crate::net::stream::Stream;
 use crate::net::thread::start_thread;
 
 /// The shortest time-out of a socket: zero is not allowed.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 pub struct Connection {
-    stream: TcpStream,
-    lines: LineReader<TcpStream>,
-    /// The read time-out that is set on the stream.
-    timeout: Duration,
+    lines: LineReader<Stream>,
     /// What [`Connection::poll`] has not written yet.
     write_buf: VecDeque<u8>,
     /// How many bytes of the next line the caller knows of.
@@ -36,21 +34,20 @@ impl Connection {
         let mut last_error = Why::NoSuchName.into();
         for address in resolve(address, timeout)? {
             let left = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
-            match TcpStream::connect_timeout(&address, left).and_then(|stream| Connection::from_stream(stream, timeout))
+            match TcpStream::connect_timeout(&address, left).map(|socket| LineReader::new(Stream::new(socket, timeout)))
             {
-                Ok(connection) => return Ok(connection),
+                Ok(lines) => {
+                    return Ok(Connection {
+                        lines,
+                        write_buf: VecDeque::new(),
+                        partial_len: 0,
+                        request_timeout: timeout,
+                    });
+                }
                 Err(error) => last_error = classify_error(&error),
             }
         }
         Err(last_error)
-    }
-
-    fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Connection> {
-        stream.set_nodelay(true)?;
-        stream.set_write_timeout(Some(timeout))?;
-        stream.set_read_timeout(Some(timeout))?;
-        let lines = LineReader::new(stream.try_clone()?);
-        Ok(Connection { stream, lines, timeout, write_buf: VecDeque::new(), partial_len: 0, request_timeout: timeout })
     }
 
     /// Sends requests; the answers come in the same order.
@@ -59,7 +56,7 @@ impl Connection {
     }
 
     pub fn send_lines(&mut self, lines: &str) -> Result<(), NoAnswer> {
-        self.stream.write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
+        self.lines.stream().write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
     }
 
     /// Sends requests, and waits a moment for the next line of an answer. A node that reads slowly is no error here:
@@ -67,8 +64,8 @@ impl Connection {
     pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
         self.write_buf.extend(encode(requests).as_bytes());
         if !self.write_buf.is_empty() {
-            self.stream.set_write_timeout(Some(timeout.max(MIN_TIMEOUT))).map_err(|error| classify_error(&error))?;
-            match self.stream.write(self.write_buf.make_contiguous()) {
+            self.lines.stream().set_write_timeout(timeout);
+            match self.lines.stream().write(self.write_buf.make_contiguous()) {
                 Ok(count) => drop(self.write_buf.drain(..count)),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if classify_error(&error).why == Why::Silent => {}
@@ -86,11 +83,7 @@ impl Connection {
 
     /// The next line as it came; `None` if the node is silent for this time.
     pub fn receive_line(&mut self, timeout: Duration) -> Result<Option<&str>, NoAnswer> {
-        let timeout = timeout.max(MIN_TIMEOUT);
-        if timeout != self.timeout {
-            self.stream.set_read_timeout(Some(timeout)).map_err(|error| classify_error(&error))?;
-            self.timeout = timeout;
-        }
+        self.lines.stream().set_read_timeout(timeout);
         let why = match self.lines.read() {
             Ok(Line::Complete(line)) => {
                 self.partial_len = 0;
@@ -116,9 +109,7 @@ impl Connection {
     /// Call this before a new request: is the connection still open, and is nothing left to read? If not, the request
     /// would get no answer, or that of another request.
     pub fn is_idle(&mut self) -> bool {
-        let peeked = self.stream.set_nonblocking(true).and_then(|()| self.stream.peek(&mut [0]));
-        let would_block = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
-        self.stream.set_nonblocking(false).is_ok() && would_block && !self.has_line()
+        self.lines.stream().is_idle() && !self.has_line()
     }
 
     /// One request, one line of answer.
@@ -145,7 +136,9 @@ fn classify_error(error: &io::Error) -> NoAnswer {
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => Why::Silent.into(),
         io::ErrorKind::ConnectionRefused => Why::Refused.into(),
-        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => Why::Closed.into(),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
+            Why::Closed.into()
+        }
         _ => error.to_string().into(),
     }
 }

@@ -1,8 +1,8 @@
 //! Sends requests to nodes, reads their log output, and runs them as local processes.
 //!
-//! - Requests: `connection` connects to one node. `leader` finds the leader using `raft_lab::session`, and `explain`
-//!   formats its progress and error messages. `writer` performs exactly-once writes. `pages` reads paginated responses.
-//!   `status` polls all nodes, and `faults` injects and removes faults.
+//! - Requests: `connection` connects to one node, over a `stream` with timeouts. `leader` finds the leader using
+//!   `raft_lab::session`, and `explain` formats its progress and error messages. `writer` performs exactly-once writes.
+//!   `pages` reads paginated responses. `status` polls all nodes, and `faults` injects and removes faults.
 //! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.
 //! - Local processes: `process` runs a node, and `console` reads the user's commands to stop and start nodes.
 //!   `temp_dir` creates temporary directories, and `thread` spawns threads.
@@ -17,6 +17,7 @@ pub mod pages;
 pub mod process;
 pub mod saved_logs;
 pub mod status;
+mod stream;
 pub mod temp_dir;
 pub mod thread;
 pub mod throttle;

@@ -14,6 +14,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use crate::text::shorten;
+use crate::wire::socket;
 
 pub mod caller;
 mod date;
@@ -353,8 +354,8 @@ trait ByteSource {
 impl ByteSource for &TcpStream {
     fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
         let remaining = deadline.saturating_duration_since(Instant::now());
-        // Sockets reject a zero timeout, and bytes that have already arrived should still be read.
-        self.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
+        // After the deadline, this still reads the bytes that have already arrived.
+        socket::set_read_timeout(self, Some(remaining));
         self.read(buffer)
     }
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::wire::linger::linger;
 use crate::wire::slots::{Slot, Slots};
+use crate::wire::socket;
 
 use super::{
     ACCEPT_RETRY_DELAY, ByteSource, HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, ReadError, RequestReader,
@@ -54,7 +55,7 @@ fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: St
 
 /// Serves requests on a connection until it closes. `buffered` is the input that has already been read from it.
 pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
-    stream.set_nodelay(true)?;
+    socket::set_nodelay(stream);
     let mut input = RequestReader::new(stream, buffered);
     loop {
         match serve_next(&mut input, service, slot) {
@@ -121,7 +122,7 @@ fn write_with_timeout(mut stream: &TcpStream, bytes: &[u8], timeout: Duration) -
         if remaining.is_zero() {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        stream.set_write_timeout(Some(remaining))?;
+        socket::set_write_timeout(stream, remaining);
         match stream.write(&rest[..rest.len().min(64 * 1024)]) {
             Ok(count) => rest = &rest[count..],
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::limits::{LOOP_WRITE_TIMEOUT, WRITE_POLL_INTERVAL};
+use crate::wire::socket;
 
 /// Writes all of `text`, retrying while the socket is full.
 ///
@@ -31,10 +32,13 @@ pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl F
             return Err(io::ErrorKind::TimedOut.into());
         }
         if !std::mem::replace(&mut timeout_raised, true) {
-            stream.set_write_timeout(Some(WRITE_POLL_INTERVAL))?;
+            socket::set_write_timeout(stream, WRITE_POLL_INTERVAL);
         }
     }
-    if timeout_raised { stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT)) } else { Ok(()) }
+    if timeout_raised {
+        socket::set_write_timeout(stream, LOOP_WRITE_TIMEOUT);
+    }
+    Ok(())
 }
 
 /// Returns whether a read or write timed out or was interrupted. The `ErrorKind` of a timeout depends on the platform.

@@ -4,6 +4,8 @@ use std::io::Read;
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
+use super::socket;
+
 /// Limits on the time spent and the bytes discarded while closing a connection.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 * 1024 * 1024;
@@ -17,9 +19,10 @@ pub fn linger(mut stream: &TcpStream) {
     let mut bytes_left = LINGER_BYTES;
     while bytes_left > 0 {
         let timeout = deadline.saturating_duration_since(Instant::now());
-        if timeout.is_zero() || stream.set_read_timeout(Some(timeout)).is_err() {
+        if timeout.is_zero() {
             return;
         }
+        socket::set_read_timeout(stream, Some(timeout));
         match stream.read(&mut buffer) {
             Ok(0) | Err(_) => return,
             Ok(count) => bytes_left = bytes_left.saturating_sub(count),

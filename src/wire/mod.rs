@@ -7,6 +7,7 @@
 //! - [`fault`]: the faults that a client can inject
 //! - [`slots`]: limits a server's connections, and evicts idle ones
 //! - [`linger`](mod@linger): closes a connection gracefully
+//! - `socket`: socket options that work on every system
 //! - [`client`]: client requests and responses
 //! - `status`: the response that describes a node's state
 //! - `timers`: the request for a node's election timeout
@@ -22,6 +23,8 @@ pub mod lines;
 pub mod linger;
 pub mod peer;
 pub mod slots;
+#[doc(hidden)]
+pub mod socket;
 pub(crate) mod status;
 #[doc(hidden)]
 pub mod timers;

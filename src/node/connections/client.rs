@@ -28,7 +28,7 @@ use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader};
 use crate::wire::linger::linger;
-use crate::wire::timers;
+use crate::wire::{socket, timers};
 
 pub struct Client<'a> {
     conn: &'a Connection,
@@ -171,7 +171,7 @@ impl<'a> Client<'a> {
         let mut lines = Vec::new();
         while self.flush(Instant::now()).is_ok() {
             if !watcher.read(&mut lines) {
-                let _ = self.conn.stream.set_write_timeout(Some(WRITE_POLL_INTERVAL));
+                socket::set_write_timeout(&self.conn.stream, WRITE_POLL_INTERVAL);
                 let text = "this watcher is too slow and has missed lines, or there are too many watchers";
                 self.conn.write_error(ErrorCode::Busy, text);
                 break;

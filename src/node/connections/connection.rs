@@ -27,6 +27,7 @@ use crate::wire::lines::{Line, LineError, LineReader};
 use crate::wire::linger::linger;
 use crate::wire::peer::{arriving_term, decode, decode_hello};
 use crate::wire::slots::Slot;
+use crate::wire::socket;
 
 /// Serves a connection until it closes.
 ///
@@ -37,10 +38,8 @@ use crate::wire::slots::Slot;
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     let (node, stream) = (&conn.node, &conn.stream);
     let peers_only = slot.is_none();
-    let configured = stream.set_nodelay(true).and_then(|()| stream.set_write_timeout(Some(WRITE_POLL_INTERVAL)));
-    if configured.is_err() {
-        return;
-    }
+    socket::set_nodelay(stream);
+    socket::set_write_timeout(stream, WRITE_POLL_INTERVAL);
     let unanswered = slot.as_ref().map(|slot| slot.unanswered.clone()).unwrap_or_default();
     let mut reader =
         LineReader::within(DeadlineReader::new(stream, slot), MAX_REQUEST_BYTES, &conn.budgets.line_memory);
@@ -71,7 +70,8 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     } else if peers_only {
         conn.refuse(NO_SLOT_MESSAGE);
         linger(stream);
-    } else if let Ok(writer) = ReplyWriter::new(stream.clone(), node.pause_gate.clone(), unanswered) {
+    } else {
+        let writer = ReplyWriter::new(stream.clone(), node.pause_gate.clone(), unanswered);
         Client::new(conn, writer).serve(&mut reader);
     }
 }

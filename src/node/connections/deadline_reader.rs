@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::node::limits::{HELLO_TIMEOUT, LINE_TIMEOUT, MESSAGE_TIMEOUT};
 use crate::wire::slots::Slot;
+use crate::wire::socket;
 
 /// A reader that times out within a line, but waits indefinitely between lines. Between lines the connection is idle,
 /// and may be evicted to free its slot.
@@ -50,7 +51,7 @@ impl Read for DeadlineReader<'_> {
             return Err(io::ErrorKind::TimedOut.into());
         }
         if self.timeout_set || remaining.is_some() {
-            self.stream.set_read_timeout(remaining)?;
+            socket::set_read_timeout(self.stream, remaining);
             self.timeout_set = remaining.is_some();
         }
         let idle_slot = self.slot.as_ref().filter(|_| remaining.is_none());

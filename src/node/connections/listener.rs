@@ -18,6 +18,7 @@ use crate::node::limits::{
 use crate::node::shared::Shared;
 use crate::node::threads;
 use crate::wire::slots::Slots;
+use crate::wire::socket;
 
 /// `EMFILE` and `ENFILE`: the process or the system has run out of file descriptors.
 const OUT_OF_FILES_ERRNOS: [i32; 2] = [24, 23];
@@ -77,9 +78,8 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
 /// Refuses a connection with a short write timeout, because the listener must not block. The client may therefore
 /// receive only part of the error line.
 fn refuse_quickly(conn: &Connection, reason: &str) {
-    if conn.stream.set_write_timeout(Some(Duration::from_millis(10))).is_ok() {
-        conn.refuse(reason);
-    }
+    socket::set_write_timeout(&conn.stream, Duration::from_millis(10));
+    conn.refuse(reason);
 }
 
 /// Returns the client limit for the given open file limit (`ulimit -n`).

@@ -21,6 +21,7 @@ use crate::node::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, PIPELINED_RE
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::node::threads::spawn;
 use crate::text::unpoisoned;
+use crate::wire::socket;
 use reply::Reply;
 
 /// Orders, buffers and writes the replies of one connection.
@@ -54,9 +55,9 @@ struct WriterState {
 impl ReplyWriter {
     /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener reads that counter
     /// too, so that it never evicts a connection that is waiting for a reply.
-    pub fn new(stream: Arc<TcpStream>, gate: PauseGate, unanswered: Arc<AtomicUsize>) -> io::Result<Arc<ReplyWriter>> {
-        stream.set_write_timeout(Some(LOOP_WRITE_TIMEOUT))?;
-        Ok(Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() }))
+    pub fn new(stream: Arc<TcpStream>, gate: PauseGate, unanswered: Arc<AtomicUsize>) -> Arc<ReplyWriter> {
+        socket::set_write_timeout(&stream, LOOP_WRITE_TIMEOUT);
+        Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() })
     }
 
     /// Allocates the next request number, blocking while too many requests are in flight. Fails if the connection is
@@ -205,7 +206,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let client = TcpStream::connect(listener.local_addr()?)?;
         let stream = Arc::new(listener.accept()?.0);
-        Ok((client, ReplyWriter::new(stream, PauseGate::default(), Arc::default())?))
+        Ok((client, ReplyWriter::new(stream, PauseGate::default(), Arc::default())))
     }
 
     fn ok_reply(index: u64) -> Reply {

@@ -1,0 +1,25 @@
+//! Socket options, and the ways in which sockets differ between operating systems.
+//!
+//! The setters ignore errors. macOS rejects every option with "Invalid argument" once the connection is reset. The next
+//! read or write then does not block: it returns the data that arrived earlier, or the real error.
+
+#![allow(clippy::disallowed_methods)]
+
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// Sockets reject a timeout of zero.
+const MIN_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// Sends small writes at once, instead of waiting for more data.
+pub fn set_nodelay(stream: &TcpStream) {
+    let _ = stream.set_nodelay(true);
+}
+
+pub fn set_read_timeout(stream: &TcpStream, timeout: Option<Duration>) {
+    let _ = stream.set_read_timeout(timeout.map(|timeout| timeout.max(MIN_TIMEOUT)));
+}
+
+pub fn set_write_timeout(stream: &TcpStream, timeout: Duration) {
+    let _ = stream.set_write_timeout(Some(timeout.max(MIN_TIMEOUT)));
+}
