@@ -1,10 +1,15 @@
-//! A TCP stream whose reads and writes have a timeout.
+//! A TCP stream whose reads and writes have a timeout, and which remains usable after one.
+//!
+//! Windows does not allow that with a blocking socket. There the socket is non-blocking, and the stream polls it.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use raft_lab::wire::socket;
+
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Stream {
     socket: TcpStream,
@@ -14,6 +19,8 @@ pub struct Stream {
 
 impl Stream {
     pub fn new(socket: TcpStream, timeout: Duration) -> Stream {
+        // This fails only for an invalid descriptor.
+        let _ = socket.set_nonblocking(socket::is_timeout_fatal());
         socket::set_nodelay(&socket);
         socket::set_read_timeout(&socket, Some(timeout));
         socket::set_write_timeout(&socket, timeout);
@@ -36,22 +43,40 @@ impl Stream {
     pub fn is_idle(&self) -> bool {
         let peeked = self.socket.set_nonblocking(true).and_then(|()| self.socket.peek(&mut [0]));
         let would_block = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
-        self.socket.set_nonblocking(false).is_ok() && would_block
+        self.socket.set_nonblocking(socket::is_timeout_fatal()).is_ok() && would_block
     }
 }
 
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.read(buffer)
+        poll(self.read_timeout, || self.socket.read(buffer))
     }
 }
 
 impl Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.socket.write(bytes)
+        poll(self.write_timeout, || self.socket.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Repeats `call` while it would block, until `timeout` has passed. The sleeps grow with the time waited, so a quick
+/// reply is noticed quickly. A blocking socket waits by itself, and is called only once.
+fn poll(timeout: Duration, mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+    let started = Instant::now();
+    loop {
+        match call() {
+            Err(error)
+                if error.kind() == io::ErrorKind::WouldBlock
+                    && socket::is_timeout_fatal()
+                    && started.elapsed() < timeout =>
+            {
+                thread::sleep(MAX_POLL_INTERVAL.min(started.elapsed() / 4));
+            }
+            result => return result,
+        }
     }
 }

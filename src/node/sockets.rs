@@ -1,11 +1,22 @@
 //! Helpers for writing to sockets whose other end reads slowly or not at all.
+//!
+//! They use short timeouts, and retry. Where a timeout breaks the socket, as on Windows, the raft loop leaves all writes
+//! to other threads. Those use one long timeout, after which the connection is closed.
 
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use super::limits::{LOOP_WRITE_TIMEOUT, WRITE_POLL_INTERVAL};
+use super::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL};
 use crate::wire::socket;
+
+/// Writes as much of `text` as the socket accepts within [`LOOP_WRITE_TIMEOUT`], and returns the number of bytes.
+pub fn try_write(mut stream: &TcpStream, text: &str) -> io::Result<usize> {
+    if socket::is_timeout_fatal() {
+        return Ok(0);
+    }
+    stream.write(text.as_bytes()).or_else(|error| if is_transient(&error) { Ok(0) } else { Err(error) })
+}
 
 /// Writes all of `text`, retrying while the socket is full.
 ///
@@ -15,6 +26,14 @@ use crate::wire::socket;
 /// The socket's write timeout must be [`LOOP_WRITE_TIMEOUT`] on entry. It is raised for the retries, and restored on
 /// success.
 pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl Fn(Duration) -> bool) -> io::Result<()> {
+    if socket::is_timeout_fatal() {
+        socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
+        // Write in pieces, so that the timeout limits a stall and not the whole transfer.
+        return text.as_bytes().chunks(REPLY_FLUSH_BYTES).try_for_each(|piece| match should_retry(Duration::ZERO) {
+            true => stream.write_all(piece),
+            false => Err(io::ErrorKind::TimedOut.into()),
+        });
+    }
     let (mut rest, mut last_progress) = (text.as_bytes(), Instant::now());
     let mut timeout_raised = false;
     while !rest.is_empty() {

@@ -5,11 +5,23 @@
 
 #![allow(clippy::disallowed_methods)]
 
+use std::env;
 use std::net::TcpStream;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// Sockets reject a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// Returns whether a socket must be closed once a blocking read or write has timed out. Windows leaves it "in an
+/// indeterminate state": bytes may have been transferred without being counted (Winsock, `SO_RCVTIMEO`).
+///
+/// Tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
+pub fn is_timeout_fatal() -> bool {
+    static IS_FATAL: LazyLock<bool> =
+        LazyLock::new(|| cfg!(windows) || env::var_os("RAFT_LAB_WINDOWS_SOCKETS").is_some());
+    *IS_FATAL
+}
 
 /// Sends small writes at once, instead of waiting for more data.
 pub fn set_nodelay(stream: &TcpStream) {

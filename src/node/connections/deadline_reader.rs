@@ -56,7 +56,12 @@ impl Read for DeadlineReader<'_> {
         }
         let idle_slot = self.slot.as_ref().filter(|_| remaining.is_none());
         idle_slot.inspect(|slot| slot.mark_idle());
-        let count = (&mut &*self.stream).read(buffer)?;
+        let count = (&mut &*self.stream).read(buffer).inspect_err(|error| {
+            // A timeout is final, because Windows does not allow another read after it.
+            if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
+                self.deadline = Some(Instant::now());
+            }
+        })?;
         // `mark_busy` fails if the connection was evicted during the read.
         if idle_slot.is_some_and(|slot| !slot.mark_busy()) {
             return Err(io::ErrorKind::ConnectionAborted.into());

@@ -11,14 +11,14 @@ pub mod reply;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io::{self, Write};
+use std::io;
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use crate::node::gate::PauseGate;
 use crate::node::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, PIPELINED_REQUESTS, SMALL_STACK};
-use crate::node::sockets::{is_transient, write_with_retry};
+use crate::node::sockets::{try_write, write_with_retry};
 use crate::node::threads::spawn;
 use crate::text::unpoisoned;
 use crate::wire::socket;
@@ -113,12 +113,11 @@ impl ReplyWriter {
         if state.writing_in_background || state.closed || state.buffer.is_empty() {
             return true;
         }
-        match (&*self.stream).write(state.buffer.as_bytes()) {
+        match try_write(&self.stream, &state.buffer) {
             Ok(count) if count == state.buffer.len() => self.mark_flushed(&mut state),
-            Ok(0) => self.close(&mut state),
-            Err(error) if !is_transient(&error) => self.close(&mut state),
-            partial => {
-                state.buffer.drain(..partial.unwrap_or(0));
+            Err(_) => self.close(&mut state),
+            Ok(count) => {
+                state.buffer.drain(..count);
                 state.writing_in_background = true;
                 let writer = self.clone();
                 if spawn("slow-client", SMALL_STACK, move || writer.write_in_background()).is_err() {
