@@ -99,6 +99,8 @@ impl Process {
         }
         // An error means that it has ended already.
         let _ = self.child.kill();
+        // After `crash --for` on Windows, the node runs in another process. That one ends when its input closes.
+        self.child.stdin = None;
     }
 
     /// Makes sure that the process has ended, and returns how.
