@@ -34,9 +34,11 @@ impl TempDir {
     pub fn new() -> Result<TempDir, Failure> {
         let mut command = again();
         command.arg(CLEANUP_ARGUMENT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        // On Windows Ctrl-C ends the keeper too, and the folder stays.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        // DETACHED_PROCESS: without a console, it receives neither Ctrl-C nor the closing of the window.
+        #[cfg(windows)]
+        std::os::windows::process::CommandExt::creation_flags(&mut command, 0x8);
         let mut cleanup_process = command.spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
         let mut line = String::new();
         let read = cleanup_process.stdout.take().map(|output| BufReader::new(output).read_line(&mut line));
