@@ -95,7 +95,8 @@ impl OutputKind {
             return Err(refuse(format!("exists and is not {kind}")));
         }
         let write_error = |error| cannot_write(flag, name, &error);
-        let file = OpenOptions::new().append(true).create(true).open(path).map_err(write_error)?;
+        // Windows cannot lock a file that is open only for appending.
+        let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(write_error)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(refuse("is being written by another process".to_string()));
         }
