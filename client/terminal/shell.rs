@@ -14,6 +14,14 @@ pub fn quote_program(path: &str) -> String {
     if cfg!(windows) && quoted != path { format!("& {quoted}") } else { quoted }
 }
 
+/// What to type for the files in `dir` that match `pattern`. PowerShell does not expand a pattern for a program.
+pub fn glob(dir: &str, pattern: &str) -> String {
+    match cfg!(windows) {
+        true => format!("(Convert-Path {})", quote_word(&format!("{dir}\\{pattern}"))),
+        false => format!("{}/{pattern}", quote_word(dir)),
+    }
+}
+
 /// The text as one word of a command, in quotes if that is necessary.
 pub fn quote_word(text: &str) -> String {
     let safe_punctuation = if cfg!(windows) { "-_./:\\" } else { "-_./:" };
