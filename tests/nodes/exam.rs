@@ -7,6 +7,7 @@ mod ends;
 mod held;
 mod hints;
 mod live;
+mod macos;
 mod same_log;
 mod teacher;
 

@@ -52,7 +52,7 @@ pub fn tell(client: &mut Command, story: &str) -> Output {
 }
 
 /// What the client prints of this story, and then its complaints.
-fn play(code: &str, story: &str, is_plain: bool) -> String {
+pub fn play(code: &str, story: &str, is_plain: bool) -> String {
     let folder = TempDir::new();
     let file = folder.path().join("node_JaneDoe.py");
     fs::write(&file, code).unwrap();

@@ -60,11 +60,29 @@ class Listener:                     # pylint: disable=too-few-public-methods
         self.near, self.sock, self.host, self.family = near, weakref.ref(sock), host, sock.family
         self.place = port, 'udp' if sock._flies else 'tcp'
         self.is_shared = False      # with a forked child
+        # The program's ends of the connections that it has not accepted yet. They stay open here, because macOS
+        # discards the data of a socket whose only reference is in a message (unp_gc in XNU).
+        self.backlog: List[Any] = []
 
     def is_open(self) -> bool:
         """Whether the program still has its socket, in this process."""
         sock = self.sock()
         return sock is not None and sock.fileno() >= 0
+
+    def update(self) -> bool:
+        """Closes our copy of each accepted connection. Returns whether any process still has the program's socket."""
+        if self.place[1] == 'udp':
+            return self.is_open() or self.is_shared
+        while True:
+            accepted = read(self.near)
+            if not accepted:
+                return accepted is None
+            for _ in accepted:
+                self.backlog.pop(0).close()
+
+    def close(self) -> None:
+        for sock in [self.near, *self.backlog]:
+            sock.close()
 
 
 # The ends by their numbers. A caller has an even number, and the called node has the next one.
@@ -251,6 +269,7 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         end, caller = ARRIVAL.unpack(arrival)
         file = array.array('i', rights[0][2])[0]
         sock = Socket(self.family, self.type, self.proto, fileno=file)
+        super().send(b'.')          # for Listener.update, which may run in another process
         sock.settimeout(Socket.default)
         sock._peer = f'127.77.0.{caller}' if caller else '127.0.0.1', 32768 + end % 28000
         sock._port = self._port
@@ -336,10 +355,11 @@ def come(end: int, caller: int, port: int) -> None:
     ends[end] = End(near, caller == control.node)
     rights = _socket.SOL_SOCKET, _socket.SCM_RIGHTS, array.array('i', [far.fileno()]).tobytes()
     try:
-        listening(port, 'tcp')[0].near.sendmsg([ARRIVAL.pack(end, caller)], [rights])
+        listener = listening(port, 'tcp')[0]
+        listener.near.sendmsg([ARRIVAL.pack(end, caller)], [rights])
+        listener.backlog.append(far)
     except (OSError, IndexError):
-        pass                        # nobody listens there any more
-    far.close()
+        far.close()                 # nobody listens there any more
 
 
 def hear(end: int, length: int) -> None:
@@ -387,11 +407,9 @@ def send() -> bool:
     """Passes on what the node has sent. Returns whether the node has called itself."""
     urgent = False
     for one in list(listeners):
-        # A forked child may still have the socket. With TCP, our end shows when the last process has closed it.
-        has_closed = read(one.near) == b'' if one.place[1] == 'tcp' else not (one.is_open() or one.is_shared)
-        if has_closed:
+        if not one.update():
             listeners.remove(one)
-            one.near.close()
+            one.close()
             report(*one.place)
     for number_of, end in list(ends.items()):
         end.write()
@@ -420,7 +438,7 @@ def share() -> None:
 
 def forget() -> None:
     """Closes the connections in a forked child: its parent keeps them."""
-    for sock in [end.sock for end in ends.values()] + [one.near for one in listeners]:
+    for sock in [end.sock for end in ends.values()] + listeners:
         sock.close()
     ends.clear()
     listeners.clear()

@@ -1,0 +1,48 @@
+//! A node behaves as in the lab's Linux container, even where macOS differs. Each test imitates one difference, or
+//! checks the invariant that makes it harmless.
+
+use super::held::play;
+use crate::common::installed::there_is;
+
+/// The start of each node. Only node_1 runs the rest.
+const HEAD: &str = "import _socket, errno, os, socket, sys, time
+if sys.argv[1] != '1': time.sleep(99)
+def listen():
+    listener = socket.socket(); listener.bind(('', 99)); listener.listen()
+    return listener
+def call():
+    caller = socket.create_connection(('localhost', 99), 1); time.sleep(0.1)
+    return caller
+";
+
+#[track_caller]
+fn assert_prints(code: &str, line: &str) {
+    if there_is("python3") {
+        let printed = play(&format!("{HEAD}{code}\n"), "lab 3\nrun 4s", false);
+        assert!(printed.contains(&format!("node_1 prints {line}\n")), "{printed}");
+    }
+}
+
+/// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
+#[test]
+fn a_connection_stays_open_until_it_is_accepted_and_no_longer() {
+    let code = "def inodes():
+    for file in range(99):
+        try: yield os.fstat(file).st_ino
+        except OSError: pass
+before = len(list(inodes()))
+listener, callers = listen(), [call() for _ in range(3)]
+waiting = list(inodes())
+with listener.accept()[0] as first: was_open = os.fstat(first.fileno()).st_ino in waiting
+ends = [callers[0].recv(1)]
+if os.fork() == 0:
+    for sock in [listener.accept()[0], listener, *callers]: sock.close()
+    time.sleep(99)
+ends.append(callers[1].recv(1))
+listener.close()
+ends.append(callers[2].recv(1))
+for caller in callers: caller.close()
+time.sleep(0.1)
+print(was_open, ends, 'leaked:', len(list(inodes())) - before)";
+    assert_prints(code, "True [b'', b'', b''] leaked: 0");
+}
