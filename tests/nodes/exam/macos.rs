@@ -46,3 +46,31 @@ time.sleep(0.1)
 print(was_open, ends, 'leaked:', len(list(inodes())) - before)";
     assert_prints(code, "True [b'', b'', b''] leaked: 0");
 }
+
+/// Gives Unix sockets the small buffers of macOS, and its error for a datagram that does not fit.
+const SMALL_BUFFERS: &str = "class Small(_socket.socket):
+    def send(self, data):
+        try: return super().send(data)
+        except BlockingIOError as error:
+            raise OSError(errno.ENOBUFS, 'full') if self.type & socket.SOCK_DGRAM else error
+def socketpair(family, kind, real=_socket.socketpair):
+    pair = [Small(family, kind, 0, sock.detach()) for sock in real(family, kind)]
+    for sock in pair: sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2048)
+    return pair
+_socket.socketpair = socketpair
+";
+
+#[test]
+fn a_burst_of_the_largest_datagrams_arrives_in_order() {
+    let code = "sock = socket.socket(type=socket.SOCK_DGRAM); sock.bind(('', 99)); sock.settimeout(1)
+sent = [bytes([number]) * size for number, size in enumerate([65507, 0, 3000] * 10)]
+for datagram in sent: sock.sendto(datagram, ('localhost', 99))
+print([sock.recv(70000) for _ in sent] == sent)";
+    assert_prints(&format!("{SMALL_BUFFERS}{code}"), "True");
+}
+
+#[test]
+fn a_long_message_arrives_in_one_piece() {
+    let code = "listener = listen()\ncall().send(bytes(60000))\nprint(len(listener.accept()[0].recv(70000)))";
+    assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
+}

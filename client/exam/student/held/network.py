@@ -29,6 +29,8 @@ ARRIVAL = struct.Struct('>II')
 # This stands before the bytes of a datagram: the node and the port from which it comes.
 SENDER = struct.Struct('>II')
 FREE_PORTS = itertools.cycle(range(49152, 65536))
+# The buffer size of each socket, which is Linux's default. On macOS it is 8 KB for a stream, and 2 KB for a datagram.
+BUFFER = 208 * 1024
 
 
 class End:                          # pylint: disable=too-few-public-methods
@@ -63,11 +65,22 @@ class Listener:                     # pylint: disable=too-few-public-methods
         # The program's ends of the connections that it has not accepted yet. They stay open here, because macOS
         # discards the data of a socket whose only reference is in a message (unp_gc in XNU).
         self.backlog: List[Any] = []
+        self.datagrams: List[bytes] = []    # that have arrived, and are not in the socket's buffer yet
 
     def is_open(self) -> bool:
         """Whether the program still has its socket, in this process."""
         sock = self.sock()
         return sock is not None and sock.fileno() >= 0
+
+    def write(self) -> None:
+        """Gives the student's program the datagrams that have arrived, as far as they fit."""
+        while self.datagrams:
+            try:
+                self.near.send(self.datagrams[0])
+            except OSError as error:
+                if error.errno in (errno.EAGAIN, errno.ENOBUFS):    # a full buffer on Linux, and on macOS
+                    return
+            del self.datagrams[0]
 
     def update(self) -> bool:
         """Closes our copy of each accepted connection. Returns whether any process still has the program's socket."""
@@ -150,6 +163,9 @@ def pair(kind: int) -> Tuple[Any, Any]:
     both = _socket.socketpair(_socket.AF_UNIX, kind)
     for sock in both:
         sock.setblocking(False)
+        for option in _socket.SO_SNDBUF, _socket.SO_RCVBUF:
+            if sock.getsockopt(_socket.SOL_SOCKET, option) < BUFFER:
+                sock.setsockopt(_socket.SOL_SOCKET, option, BUFFER)
     return both
 
 
@@ -387,10 +403,9 @@ def lose(end: int) -> None:
 def datagram(port: int, sender: int, senders_port: int, length: int) -> None:
     """A datagram arrives."""
     data = SENDER.pack(sender, senders_port) + control.data(length)
-    try:
-        listening(port, 'udp')[0].near.send(data)
-    except (OSError, IndexError):
-        pass                        # nobody listens there
+    for listener in listening(port, 'udp')[:1]:
+        listener.datagrams.append(data)
+        listener.write()
 
 
 def read(sock: Any) -> Any:
@@ -407,6 +422,7 @@ def send() -> bool:
     """Passes on what the node has sent. Returns whether the node has called itself."""
     urgent = False
     for one in list(listeners):
+        one.write()
         if not one.update():
             listeners.remove(one)
             one.close()
