@@ -74,3 +74,18 @@ fn a_long_message_arrives_in_one_piece() {
     let code = "listener = listen()\ncall().send(bytes(60000))\nprint(len(listener.accept()[0].recv(70000)))";
     assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
 }
+
+/// After the peer's last byte, macOS answers `SHUT_RD` and `SHUT_RDWR` with `ENOTCONN`.
+#[test]
+fn a_connection_can_be_shut_down_after_its_peer() {
+    let code = "def shutdown(self, how):
+    if how != socket.SHUT_WR: raise OSError(errno.ENOTCONN, 'Socket is not connected')
+    _socket.socket.shutdown(self, how)
+socket.socket.__base__.shutdown = shutdown
+listener, caller = listen(), call()
+caller.shutdown(socket.SHUT_WR)
+accepted = listener.accept()[0]
+accepted.recv(1); accepted.shutdown(socket.SHUT_RDWR)
+print(caller.recv(1))";
+    assert_prints(code, "b''");
+}

@@ -288,7 +288,7 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         super().send(b'.')          # for Listener.update, which may run in another process
         sock.settimeout(Socket.default)
         sock._peer = f'127.77.0.{caller}' if caller else '127.0.0.1', 32768 + end % 28000
-        sock._port = self._port
+        sock._port, sock._end = self._port, end
         if not Socket.has_accepted and self._port == LAB:
             Socket.has_accepted = True
             control.say('accepts')
@@ -346,6 +346,16 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
     def _serve(self, near: Any) -> None:
         listeners.append(Listener(near, self, self._port, self._host))
         report(*listeners[-1].place)
+
+    def shutdown(self, how: int) -> None:
+        try:
+            super().shutdown(how)
+        except OSError as error:
+            # Unlike Linux, macOS refuses a direction that is closed already, and then skips the other one.
+            if error.errno != errno.ENOTCONN or not self._end:
+                raise
+            if how == _socket.SHUT_RDWR:
+                self.shutdown(_socket.SHUT_WR)
 
     def getsockname(self) -> Any:
         if not self._crosses:
