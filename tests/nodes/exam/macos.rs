@@ -1,8 +1,12 @@
 //! A node behaves as in the lab's Linux container, even where macOS differs. Each test imitates one difference, or
 //! checks the invariant that makes it harmless.
 
+use std::process::Command;
+
 use super::held::play;
+use super::output;
 use crate::common::installed::there_is;
+use crate::common::played::text;
 
 /// The start of each node. Only node_1 runs the rest.
 const HEAD: &str = "import _socket, errno, os, socket, sys, time
@@ -88,4 +92,17 @@ accepted = listener.accept()[0]
 accepted.recv(1); accepted.shutdown(socket.SHUT_RDWR)
 print(caller.recv(1))";
     assert_prints(code, "b''");
+}
+
+/// Some builds of Python for macOS lack `select.poll`.
+#[test]
+fn the_exam_loads_without_poll() {
+    if !there_is("python3") {
+        return;
+    }
+    let code = "import select; vars(select).pop('poll', None); from held import node; node.load()";
+    let mut python = Command::new("python3");
+    python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
+    let loaded = output(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
+    assert!(loaded.status.success(), "{}", text(&loaded.stderr));
 }

@@ -231,7 +231,9 @@ def held_read(file: int, size: int) -> bytes:
 
 
 real.select = select.select
-put(select, select=held_select, poll=polls(select.poll, 1000.0))
+put(select, select=held_select)
+if hasattr(select, 'poll'):         # some builds for macOS lack it
+    put(select, poll=polls(select.poll, 1000.0))
 for _name in 'epoll', 'kqueue':     # the module selectors uses those that exist
     if hasattr(select, _name) and PLAIN:
         delattr(select, _name)
