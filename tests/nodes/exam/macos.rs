@@ -1,12 +1,14 @@
 //! A node behaves as in the lab's Linux container, even where macOS differs. Each test imitates one difference, or
 //! checks the invariant that makes it harmless.
 
+use std::fs;
 use std::process::Command;
 
-use super::held::play;
+use super::held::{play, tell};
 use super::output;
 use crate::common::installed::there_is;
 use crate::common::played::text;
+use crate::common::{TempDir, program};
 
 /// The start of each node. Only node_1 runs the rest.
 const HEAD: &str = "import _socket, errno, os, socket, sys, time
@@ -105,4 +107,20 @@ fn the_exam_loads_without_poll() {
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
     let loaded = output(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
     assert!(loaded.status.success(), "{}", text(&loaded.stderr));
+}
+
+/// A shell on macOS has a soft limit of 256 open files.
+#[test]
+fn a_node_may_keep_many_connections_open() {
+    if !there_is("python3") {
+        return;
+    }
+    let dir = TempDir::new();
+    let code = "listener = listen()
+print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for _ in range(100)]), 'are open')";
+    fs::write(dir.path().join("node.py"), format!("{HEAD}{code}")).unwrap();
+    let mut shell = Command::new("sh");
+    shell.current_dir(dir.path()).args(["-c", "ulimit -S -n 256; exec \"$0\" play node.py -"]).arg(program("client"));
+    let played = tell(&mut shell, "lab 3\nrun 1s");
+    assert!(text(&played.stdout).contains("node_1 prints 100 are open"), "{played:?}");
 }

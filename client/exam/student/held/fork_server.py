@@ -5,6 +5,7 @@ Each line of its input is a command, with tabs between the words: `start` and th
 `node.live`, or `end` and a process ID. The answer to `start` is the ID of the new process.
 """
 import os
+import resource
 import signal
 import sys
 from typing import Set
@@ -14,6 +15,8 @@ from held.turns import real
 
 # Starts a node in a new Python, where a fork is not enough.
 START = 'import sys; from held import node; node.load(); node.live(*sys.argv[1:])'
+# How many files a node may open at least. Each held connection takes two, and the default limit on macOS is 256.
+FILES = 4096
 
 
 def end(process: int) -> None:
@@ -29,6 +32,8 @@ def end(process: int) -> None:
 def main() -> None:
     """Carries out the commands until the input ends."""
     os.setsid()                     # Ctrl-C in the terminal does not reach the nodes
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(FILES, hard)), hard))
     if not waits.PLAIN:
         node.load()
     print('ready', flush=True)
