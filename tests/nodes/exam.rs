@@ -11,6 +11,7 @@ mod macos;
 mod same_log;
 mod teacher;
 
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -150,6 +151,15 @@ fn exam() -> Command {
 
 fn output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
+}
+
+/// Creates a virtual environment with this file in its `site-packages`. Returns the directory of its `python3`.
+fn venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
+    let venv = dir.path().join("venv");
+    assert!(output(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success());
+    let python = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
+    fs::write(python.join("site-packages").join(name), code).unwrap();
+    venv.join("bin")
 }
 
 /// Judges these nodes, each by its checks. What is wrong with the verdicts, or with the story of a FAIL.

@@ -154,6 +154,11 @@ socket.socket.connect, socket.socket.connect_ex = connect, connect_ex
 socket.socket.bind, socket.socket.listen, socket.socket.getsockname = bind, listen, getsockname
 socket.socket.sendto = sendto
 
+# --- The default start method in the lab's container. On macOS it is 'spawn'.
+import multiprocessing
+if sys.version_info < (3, 14):
+    multiprocessing.context._default_context._default_context = multiprocessing.get_context('fork')
+
 # --- The end of the node. It ends all processes that it has started, as in a container.
 def end():
     if os.getpid() == main:

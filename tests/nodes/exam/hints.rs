@@ -1,9 +1,8 @@
 //! The reason and the question below a verdict lead to the bug.
 
 use std::fs;
-use std::process::Command;
 
-use super::{GOOD, Variant, changed, each, exam, good, judge, output, variant};
+use super::{GOOD, Variant, changed, each, exam, good, judge, output, variant, venv_with};
 use crate::common::TempDir;
 use crate::common::installed::there_is;
 use crate::common::played::text;
@@ -49,20 +48,16 @@ fn the_report_names_the_cause() {
 
 /// A virtual environment has the package, so the file runs here, but not in the lab's container.
 #[test]
-#[cfg(unix)]
 fn an_installed_package_is_named() {
     if !there_is("python3") {
         return;
     }
     let dir = TempDir::new();
-    let venv = dir.path().join("venv");
-    assert!(output(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success());
-    let python = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
-    fs::write(python.join("site-packages/colors.py"), "").unwrap();
+    let bin = venv_with(&dir, "colors.py", "");
     fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();
     fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{GOOD}")).unwrap();
     let mut exam = exam();
-    exam.current_dir(dir.path()).env("PATH", venv.join("bin")).args(["--only", "starts", "--csv", "-", "node.py"]);
+    exam.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
     let (judged, warning) =
         (output(&mut exam), "it imports colors: the lab forbids modules that are not part of Python");
     assert!(text(&judged.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{judged:?}");

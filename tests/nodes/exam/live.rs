@@ -3,7 +3,7 @@
 use std::env;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -20,7 +20,7 @@ use crate::common::{PATIENCE, TempDir, free_port, program};
 const MARK: &str = "client  | ✗ ";
 
 /// The three nodes of a file.
-struct Live {
+pub struct Live {
     web: Web,
     orders: ChildStdin,
     printed: Arc<Mutex<Vec<String>>>,
@@ -30,19 +30,24 @@ struct Live {
 
 impl Live {
     fn start(code: &str) -> Live {
+        let live = Live::launch(code, &[]);
+        live.wait(1, "runs, a follower in term 0");
+        live
+    }
+
+    /// Starts the client with these environment variables.
+    pub fn launch(code: &str, variables: &[(&str, &Path)]) -> Live {
         let (folder, port) = (TempDir::new(), free_port());
         let file = folder.path().join("node_JaneDoe.py");
         fs::write(&file, code).unwrap();
         let mut command = Command::new(program("client"));
-        command.args(["cluster", "--http-base", &port.to_string()]).arg(&file);
+        command.args(["cluster", "--http-base", &port.to_string()]).arg(&file).envs(variables.iter().copied());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (orders, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
         let printed = Arc::new(Mutex::new(Vec::new()));
         let lines = printed.clone();
         thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line)));
-        let live = Live { web: Web::beside(child, port), orders, printed, file, _folder: folder };
-        live.wait(1, "runs, a follower in term 0");
-        live
+        Live { web: Web::beside(child, port), orders, printed, file, _folder: folder }
     }
 
     fn order(&mut self, line: &str) {
@@ -59,7 +64,7 @@ impl Live {
     }
 
     /// Waits until this many lines have this part.
-    fn wait(&self, count: usize, part: &str) {
+    pub fn wait(&self, count: usize, part: &str) {
         let began = Instant::now();
         while self.count(part) < count {
             assert!(began.elapsed() < 2 * PATIENCE, "never {count} lines with {part:?}:\n{}", self.text());

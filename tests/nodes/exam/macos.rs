@@ -2,10 +2,12 @@
 //! checks the invariant that makes it harmless.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use super::held::{play, tell};
-use super::output;
+use super::live::Live;
+use super::{output, venv_with};
 use crate::common::installed::there_is;
 use crate::common::played::text;
 use crate::common::{TempDir, program};
@@ -27,6 +29,21 @@ fn assert_prints(code: &str, line: &str) {
         let printed = play(&format!("{HEAD}{code}\n"), "lab 3\nrun 4s", false);
         assert!(printed.contains(&format!("node_1 prints {line}\n")), "{printed}");
     }
+}
+
+/// Checks both a held node and one that runs in real time. The client gets these environment variables.
+#[track_caller]
+fn assert_both_print(code: &str, variables: &[(&str, &Path)], line: &str) {
+    if !there_is("python3") {
+        return;
+    }
+    let (dir, code) = (TempDir::new(), format!("{HEAD}{code}\n"));
+    fs::write(dir.path().join("node.py"), &code).unwrap();
+    let mut client = Command::new(program("client"));
+    client.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
+    let played = tell(&mut client, "lab 3\nrun 1s");
+    assert!(text(&played.stdout).contains(&format!("node_1 prints {line}\n")), "{played:?}");
+    Live::launch(&code, variables).wait(1, &format!("node_1  | {line}"));
 }
 
 /// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
@@ -123,4 +140,20 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
     shell.current_dir(dir.path()).args(["-c", "ulimit -S -n 256; exec \"$0\" play node.py -"]).arg(program("client"));
     let played = tell(&mut shell, "lab 3\nrun 1s");
     assert!(text(&played.stdout).contains("node_1 prints 100 are open"), "{played:?}");
+}
+
+/// On macOS `multiprocessing` starts a new Python by default, which cannot run a lambda.
+#[test]
+fn multiprocessing_forks_by_default() {
+    if !there_is("python3") {
+        return;
+    }
+    let dir = TempDir::new();
+    let spawns = "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
+    let bin = venv_with(&dir, "macos.pth", spawns);
+    // From Python 3.14 on, Linux does not fork by default either.
+    let code = "import multiprocessing
+if sys.version_info >= (3, 14): multiprocessing.set_start_method('fork')
+multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)";
+    assert_both_print(code, &[("PATH", &bin)], "forked");
 }

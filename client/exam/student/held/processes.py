@@ -157,6 +157,7 @@ def watch(event: str, given: Tuple[Any, ...]) -> None:
 
 def hold(seed: str) -> None:
     """Replaces Python's functions, before the student's file runs."""
+    import multiprocessing.context
     import multiprocessing.util
     import subprocess
     import _multiprocessing         # type: ignore
@@ -196,6 +197,8 @@ def hold(seed: str) -> None:
         put(sys, **{name: text, f'__{name}__': text})
         control.streams.append(text)
     put(_multiprocessing, SemLock=SemLock)
+    if sys.version_info < (3, 14):      # the default in the lab's container. On macOS it is 'spawn'
+        put(getattr(multiprocessing.context, '_default_context'), _default_context=multiprocessing.get_context('fork'))
     real.spawn = multiprocessing.util.spawnv_passfds
     put(multiprocessing.util, spawnv_passfds=spawn)
     put(subprocess.Popen, __init__=refuse('subprocess.Popen'))
