@@ -35,6 +35,8 @@ const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
 const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// A random seed whose first timeout is short.
 const SHORT_TIMEOUT_SEED: &str = "31";
+/// Without this variable, `urllib` on macOS uses the system's proxies. Looking them up can also crash a forked process.
+pub const NO_PROXY: (&str, &str) = ("no_proxy", "*");
 
 pub struct Python {
     pub program: PathBuf,
@@ -148,7 +150,7 @@ impl Processes {
             ("RAFT_LAB_ID", node.0.to_string().into()),
             ("RAFT_LAB_DIRECTORY", self.network.directory.port().to_string().into()),
         ];
-        command.envs(variables).stdin(Stdio::null());
+        command.envs(variables).envs([NO_PROXY]).stdin(Stdio::null());
         command.stdout(writer.try_clone().map_err(start_error)?).stderr(writer);
         self.network.history().nodes.insert(node, NodeState::Starting);
         let child = command.spawn().map_err(start_error)?;

@@ -157,3 +157,9 @@ if sys.version_info >= (3, 14): multiprocessing.set_start_method('fork')
 multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)";
     assert_both_print(code, &[("PATH", &bin)], "forked");
 }
+
+/// On macOS `urllib` asks the system for proxies if the environment has no such setting.
+#[test]
+fn urllib_uses_no_proxy() {
+    assert_both_print("import urllib.request\nprint(urllib.request.getproxies_environment())", &[], "{'no': '*'}");
+}

@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
-use crate::exam::student::processes::{Python, is_required_env_var};
+use crate::exam::student::processes::{NO_PROXY, Python, is_required_env_var};
 use crate::net::temp_dir::TempDir;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::Failure;
@@ -52,6 +52,7 @@ impl ForkServer {
         let is_plain = !cfg!(target_os = "linux") || env::var_os(PLAIN_ENV_VAR).is_some();
         command.envs([
             ("LANG", "C.UTF-8"),
+            NO_PROXY,
             ("PYTHON_VERSION", &python.version),
             ("PYTHONDONTWRITEBYTECODE", "1"),
             ("PYTHONIOENCODING", "utf-8"),
