@@ -154,10 +154,12 @@ socket.socket.connect, socket.socket.connect_ex = connect, connect_ex
 socket.socket.bind, socket.socket.listen, socket.socket.getsockname = bind, listen, getsockname
 socket.socket.sendto = sendto
 
-# --- The default start method in the lab's container. On macOS it is 'spawn'.
+# --- multiprocessing works as in the lab's container.
 import multiprocessing
-if sys.version_info < (3, 14):
+if sys.version_info < (3, 14):              # on macOS the default is 'spawn'
     multiprocessing.context._default_context._default_context = multiprocessing.get_context('fork')
+if len(os.environ['TMPDIR']) >= 64:         # as on macOS. multiprocessing puts sockets there, whose paths must be short
+    multiprocessing.current_process()._config['tempdir'] = os.curdir
 
 # --- The end of the node. It ends all processes that it has started, as in a container.
 def end():

@@ -131,8 +131,6 @@ impl Processes {
         let mut command = Command::new(&self.python.program);
         command.arg(&copy).arg(node.0.to_string()).current_dir(&home);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
-        // Python's multiprocessing puts sockets into TMPDIR, and on macOS the path of a socket has at most 104 bytes.
-        let is_short = home.as_os_str().len() < 64;
         let source_dir = self.file.parent().unwrap_or(&home).as_os_str();
         let variables: [(&str, OsString); 13] = [
             // As each container of the image python has them.
@@ -144,7 +142,7 @@ impl Processes {
             ("PYTHONDONTWRITEBYTECODE", "1".into()),
             ("PYTHONUNBUFFERED", "1".into()),
             ("PYTHONIOENCODING", "utf-8".into()),
-            ("TMPDIR", if is_short { home.clone().into() } else { env::temp_dir().into() }),
+            ("TMPDIR", home.clone().into()),
             ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
             ("RAFT_LAB_BESIDE", source_dir.into()),
             ("RAFT_LAB_ID", node.0.to_string().into()),

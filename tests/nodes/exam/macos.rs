@@ -163,3 +163,16 @@ multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)"
 fn urllib_uses_no_proxy() {
     assert_both_print("import urllib.request\nprint(urllib.request.getproxies_environment())", &[], "{'no': '*'}");
 }
+
+/// On macOS `TMPDIR` is a long path through a symbolic link, and the path of a socket has at most 104 bytes.
+#[test]
+fn each_node_has_its_own_temporary_directory() {
+    let dir = TempDir::new();
+    let (long, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
+    fs::create_dir(&long).unwrap();
+    assert!(output(Command::new("ln").arg("-s").args([&long, &link])).status.success());
+    let code = "import multiprocessing.connection, tempfile
+multiprocessing.connection.Listener().close()
+print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
+    assert_both_print(code, &[("TMPDIR", &link)], "its own: True");
+}

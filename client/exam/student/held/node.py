@@ -88,9 +88,7 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
     control.port, control.token, control.node = int(port), token, int(node)
     os.chdir(home)
     os.environ.update(HOSTNAME='node_' + node, HOME=home, HELD=f'{port} {token} {node}')
-    os.environ.update(HELD_FILE=file, HELD_BESIDE=folder)
-    if len(home) < 64:              # multiprocessing puts sockets there, whose paths are short
-        os.environ['TMPDIR'] = home
+    os.environ.update(HELD_FILE=file, HELD_BESIDE=folder, TMPDIR=home)
     processes.hold(f'{seed} for {node}' + os.environ['HELD_SEED'])
     waits.begin_clocks(processes.SeededRandom.real.random() / 10)
     module: Any = ModuleType('__main__')

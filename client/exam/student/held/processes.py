@@ -199,6 +199,8 @@ def hold(seed: str) -> None:
     put(_multiprocessing, SemLock=SemLock)
     if sys.version_info < (3, 14):      # the default in the lab's container. On macOS it is 'spawn'
         put(getattr(multiprocessing.context, '_default_context'), _default_context=multiprocessing.get_context('fork'))
+    if len(os.getenv('TMPDIR', '')) >= 64:  # as on macOS. multiprocessing needs short paths for its sockets
+        getattr(multiprocessing.current_process(), '_config')['tempdir'] = os.curdir
     real.spawn = multiprocessing.util.spawnv_passfds
     put(multiprocessing.util, spawnv_passfds=spawn)
     put(subprocess.Popen, __init__=refuse('subprocess.Popen'))
