@@ -109,6 +109,8 @@ def bind(self, address):
     every = '0.0.0.0' if self.family == socket.AF_INET else '::'
     meant[self] = '127.0.0.1' if is_own(host) else '127.77.0.%d' % ME if number(host) else every, port
     if self.type & socket.SOCK_DGRAM:
+        if self.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) < 65536:    # macOS refuses a datagram above this size
+            self.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)
         ask('serve', ME, '%d/udp' % getsockname(self)[1], _name(self)[1], 'all')
 
 

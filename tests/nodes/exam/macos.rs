@@ -176,3 +176,16 @@ multiprocessing.connection.Listener().close()
 print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
     assert_both_print(code, &[("TMPDIR", &link)], "its own: True");
 }
+
+/// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default.
+#[test]
+fn a_node_in_real_time_can_send_the_largest_datagram() {
+    if !there_is("python3") {
+        return;
+    }
+    let code =
+        "sock = socket.socket(type=socket.SOCK_DGRAM); sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 9216)
+sock.bind(('', 99)); sock.sendto(bytes(65507), ('localhost', 99))
+print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.recv(70000)))";
+    Live::launch(&format!("{HEAD}{code}"), &[]).wait(1, "node_1  | fits: True");
+}
