@@ -57,7 +57,8 @@ impl Python {
     /// Asks `python3` for the path of the real program: `python3` itself may be a script that starts it.
     fn find() -> Option<Python> {
         let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
-        let output = Command::new("python3").args(["-c", script]).stdin(Stdio::null()).output().ok()?;
+        // `-S` skips the start-up hooks of installed packages, which can take longer than Python itself.
+        let output = Command::new("python3").args(["-S", "-c", script]).stdin(Stdio::null()).output().ok()?;
         let text = String::from_utf8(output.stdout).ok()?;
         let (version, program) = text.trim_end().split_once('\n')?;
         Some(Python { program: PathBuf::from(program.trim_end()), version: version.trim_end().to_string() })

@@ -189,3 +189,13 @@ sock.bind(('', 99)); sock.sendto(bytes(65507), ('localhost', 99))
 print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.recv(70000)))";
     Live::launch(&format!("{HEAD}{code}"), &[]).wait(1, "node_1  | fits: True");
 }
+
+/// On macOS each node is a new Python, which must not compile the exam's modules again.
+#[test]
+fn only_the_modules_of_the_exam_are_cached() {
+    if there_is("python3") {
+        let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
+        let printed = play(code, "lab 3", true);
+        assert!(printed.contains("node_1 prints True True\n"), "{printed}");
+    }
+}

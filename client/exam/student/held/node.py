@@ -89,6 +89,8 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
     os.chdir(home)
     os.environ.update(HOSTNAME='node_' + node, HOME=home, HELD=f'{port} {token} {node}')
     os.environ.update(HELD_FILE=file, HELD_BESIDE=folder, TMPDIR=home)
+    # What was loaded so far is cached for the next Python. The student's folder gets no __pycache__.
+    os.environ['PYTHONDONTWRITEBYTECODE'], sys.dont_write_bytecode = '1', True
     processes.hold(f'{seed} for {node}' + os.environ['HELD_SEED'])
     waits.begin_clocks(processes.SeededRandom.real.random() / 10)
     module: Any = ModuleType('__main__')

@@ -54,7 +54,6 @@ impl ForkServer {
             ("LANG", "C.UTF-8"),
             NO_PROXY,
             ("PYTHON_VERSION", &python.version),
-            ("PYTHONDONTWRITEBYTECODE", "1"),
             ("PYTHONIOENCODING", "utf-8"),
             // With this, a Python set has the same order in each run.
             ("PYTHONHASHSEED", "0"),
