@@ -1,15 +1,14 @@
 //! Bad input, files that are no node, and exit codes. No exam leaves files or processes behind.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::PathBuf;
+use std::process::Output;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use super::{GOOD, changed, exam, output};
+use crate::common::TempDir;
 use crate::common::installed::there_is;
 use crate::common::played::{failed, text};
-use crate::common::{PATIENCE, TempDir, free_port, program};
 
 const PRINTS: &str = "while True:\n    print('x' * 50)\n";
 /// Heartbeats go out without a pause, and return nothing.
@@ -141,50 +140,63 @@ fn heartbeats_without_a_pause_are_judged_too() {
     ends_with(&dir, &["typical-run", "calls.py"], 1, "heartbeat() of node_2 returns nothing: it must return True");
 }
 
-/// The processes that have this file in their command line, but for this one.
-fn processes(file: &Path, but: u32) -> Vec<String> {
-    let all = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-    let others = all.filter(|path| !path.ends_with(but.to_string()));
-    let lines = others.filter_map(|path| fs::read(path.join("cmdline")).ok());
-    let lines = lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
-    lines.filter(|line| line.contains(&file.display().to_string())).collect()
-}
-
-#[track_caller]
-fn wait(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
-#[test]
-#[ignore = "long"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
-fn a_killed_cluster_leaves_nothing_behind() {
-    if !there_is("python3") {
-        return;
+mod killed {
+    use std::path::Path;
+    use std::process::{Command, Stdio};
+    use std::time::{Duration, Instant};
+
+    use super::*;
+    use crate::common::{PATIENCE, free_port, program};
+
+    /// The processes that have this file in their command line, but for this one.
+    fn processes(file: &Path, but: u32) -> Vec<String> {
+        let all = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
+        let others = all.filter(|path| !path.ends_with(but.to_string()));
+        let lines = others.filter_map(|path| fs::read(path.join("cmdline")).ok());
+        let lines = lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
+        lines.filter(|line| line.contains(&file.display().to_string())).collect()
     }
-    // Each node writes that it runs, into a file beside its own copy.
-    let runs = "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
-    let has_a_child = format!(
-        "{runs}+         import subprocess\n+         subprocess.Popen(['sh', '-c', 'while sleep 1; do :; done', __file__])"
-    );
-    for (change, count) in [(runs, 3), (&has_a_child, 6)] {
-        let (dir, temporary) = (TempDir::new(), TempDir::new());
-        let file = file(&dir, "node.py", &changed(GOOD, change, "child"));
-        let mut command = Command::new(program("client"));
-        command.args(["cluster", "--http-base", &free_port().to_string()]).arg(&file).env("TMPDIR", temporary.path());
-        let mut client = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let pid = client.id();
-        let folders = || fs::read_dir(temporary.path()).unwrap().flatten().map(|entry| entry.path());
-        let runs = |node| move |folder: PathBuf| folder.join(format!("node_{node}/lab/node.py{node}")).exists();
-        let all_run = || (1..=3).all(|node| folders().any(runs(node)));
-        wait("the nodes run", || all_run() && processes(temporary.path(), pid).len() == count);
-        client.kill().and_then(|()| client.wait()).unwrap();
-        wait("all processes have ended", || processes(temporary.path(), pid).is_empty());
-        wait("the temporary folder is gone", || folders().count() == 0);
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing stays beside the student's file");
+
+    #[track_caller]
+    fn wait(what: &str, is_so: impl Fn() -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !is_so() {
+            assert!(Instant::now() < deadline, "not in time: {what}");
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn a_killed_cluster_leaves_nothing_behind() {
+        if !there_is("python3") {
+            return;
+        }
+        // Each node writes that it runs, into a file beside its own copy.
+        let runs = "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
+        let has_a_child = format!(
+            "{runs}+         import subprocess\n\
+             +         subprocess.Popen(['sh', '-c', 'while sleep 1; do :; done', __file__])"
+        );
+        for (change, count) in [(runs, 3), (&has_a_child, 6)] {
+            let (dir, temporary) = (TempDir::new(), TempDir::new());
+            let file = file(&dir, "node.py", &changed(GOOD, change, "child"));
+            let mut command = Command::new(program("client"));
+            command
+                .args(["cluster", "--http-base", &free_port().to_string()])
+                .arg(&file)
+                .env("TMPDIR", temporary.path());
+            let mut client = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+            let pid = client.id();
+            let folders = || fs::read_dir(temporary.path()).unwrap().flatten().map(|entry| entry.path());
+            let runs = |node| move |folder: PathBuf| folder.join(format!("node_{node}/lab/node.py{node}")).exists();
+            let all_run = || (1..=3).all(|node| folders().any(runs(node)));
+            wait("the nodes run", || all_run() && processes(temporary.path(), pid).len() == count);
+            client.kill().and_then(|()| client.wait()).unwrap();
+            wait("all processes have ended", || processes(temporary.path(), pid).is_empty());
+            wait("the temporary folder is gone", || folders().count() == 0);
+            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing stays beside the student's file");
+        }
     }
 }

@@ -1,19 +1,22 @@
 //! `client play FILE.py -`: the time of a student's node stands still unless a story lets it pass.
 
+use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
-use std::{env, fs};
 
 use raft_lab::text::random::Random;
 
-use super::{GOOD, Variant, each, exam, good, variants};
+use super::{GOOD, Variant, each, good, variants};
 use crate::common::installed::there_is;
 use crate::common::{TempDir, program};
 
 /// Ways to wait, as Python that waits for 5 s and then prints.
 const WAYS: &str = include_str!("waits.txt");
+/// The ways that this system lacks.
+#[cfg(target_os = "linux")]
+const MISSING_WAYS: [&str; 0] = [];
+#[cfg(not(target_os = "linux"))]
+const MISSING_WAYS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
 /// What stands before each of them.
 const HEAD: &str =
     "import asyncio, concurrent.futures, multiprocessing, os, queue, sched, select, selectors, signal, socket
@@ -73,8 +76,10 @@ fn each_way_to_wait_is_held_or_named() {
         return;
     }
     let (held, named) = WAYS.split_once("\n==== named\n").unwrap();
-    let ways =
-        |part: &'static str| part.split("\n== ").skip(1).map(|way| way.split_once('\n').unwrap()).collect::<Vec<_>>();
+    let ways = |part: &'static str| {
+        let ways = part.split("\n== ").skip(1).map(|way| way.split_once('\n').unwrap());
+        ways.filter(|(head, _)| !MISSING_WAYS.iter().any(|name| head.starts_with(name))).collect::<Vec<_>>()
+    };
     // Each node of a lab waits in a way of its own.
     let held: Vec<_> = ways(held).chunks(3).map(<[_]>::to_vec).collect();
     let code = |way: &str| format!("    {}\n", way.replace('\n', "\n    "));
@@ -300,7 +305,13 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
 /// However a client ends, its nodes end with it.
 #[test]
 #[ignore = "long"]
+#[cfg(target_os = "linux")] // the processes are read from /proc
 fn a_killed_client_leaves_no_python() {
+    use std::time::{Duration, Instant};
+    use std::{env, thread};
+
+    use super::exam;
+
     if !there_is("python3") {
         return;
     }
