@@ -3,10 +3,11 @@
 //!
 //! `exam/good.py` is the correct node, `exam/changes.txt` makes the others from it.
 
+// Tests start in the order of their names. This module has one that takes minutes of real time, so it must come early.
+mod cluster;
 mod ends;
 mod held;
 mod hints;
-mod live;
 mod macos;
 mod same_log;
 mod teacher;
@@ -242,11 +243,12 @@ fn each_node_gets_its_verdict() {
     nodes_get_their_verdicts(|_| true);
 }
 
-/// Each check plays once, so the machine must not matter: neither a busy loop nor few open files.
+/// Each check plays once, so the machine must not matter: neither a busy loop nor few open files. This test is
+/// among the longest, so it has a name that starts it first.
 #[test]
 #[ignore = "long"]
 #[cfg(unix)]
-fn the_same_files_get_the_same_table() {
+fn a_busy_machine_gives_the_same_table() {
     if !there_is("python3") {
         return;
     }

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use super::cluster::Live;
 use super::held::{play, tell};
-use super::live::Live;
 use super::{output, venv_with};
 use crate::common::installed::there_is;
 use crate::common::played::text;
