@@ -199,3 +199,9 @@ fn only_the_modules_of_the_exam_are_cached() {
         assert!(printed.contains("node_1 prints True True\n"), "{printed}");
     }
 }
+
+/// Without `TZ` a node would use the machine's time zone, which on a laptop is rarely UTC.
+#[test]
+fn a_held_node_lives_in_utc() {
+    assert_prints("print('TZ' in os.environ, time.strftime('%H:%M %Z'))", "True 08:00 UTC");
+}

@@ -53,6 +53,8 @@ impl ForkServer {
         command.envs([
             ("LANG", "C.UTF-8"),
             NO_PROXY,
+            // As in a container, whatever this machine's time zone is.
+            ("TZ", "UTC0"),
             ("PYTHON_VERSION", &python.version),
             ("PYTHONIOENCODING", "utf-8"),
             // With this, a Python set has the same order in each run.
