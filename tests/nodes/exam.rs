@@ -247,7 +247,6 @@ fn each_node_gets_its_verdict() {
 /// among the longest, so it has a name that starts it first.
 #[test]
 #[ignore = "long"]
-#[cfg(unix)]
 fn a_busy_machine_gives_the_same_table() {
     if !there_is("python3") {
         return;
