@@ -35,11 +35,10 @@ pub fn quote_word(text: &str) -> String {
 mod tests {
     use super::*;
 
-    #[cfg(unix)]
     #[test]
     fn words_are_quoted_for_the_shell() {
-        for (text, quoted) in
-            [("a-b_c.py", "a-b_c.py"), ("my node.py", "'my node.py'"), ("", "''"), ("a'$b", r"'a'\''$b'")]
+        let escaped = if cfg!(windows) { "'a''$b'" } else { r"'a'\''$b'" };
+        for (text, quoted) in [("a-b_c.py", "a-b_c.py"), ("my node.py", "'my node.py'"), ("", "''"), ("a'$b", escaped)]
         {
             assert_eq!(quote_word(text), quoted);
         }

@@ -7,7 +7,6 @@
 use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};
 use std::iter;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -358,17 +357,26 @@ fn invalid_log_file_is_rejected() {
 }
 
 #[test]
-fn open_fails_on_io_errors() {
+#[cfg(target_os = "linux")] // /dev/full, and the texts of the errors
+fn open_fails_on_a_device() {
     for (device, error, help) in [
         ("/dev/full", "wal.1: cannot write the log at byte 0: No space left on device", "free some disk space"),
         ("/dev/null", "wal.1: cannot sync the log: Invalid argument", ""),
         ("/dev", "wal.1: cannot open the log", "move the existing file or directory away"),
     ] {
         let dir = TempDir::new();
-        symlink(device, dir.wal()).unwrap();
+        std::os::unix::fs::symlink(device, dir.wal()).unwrap();
         let message = dir.open().unwrap_err().to_string();
         assert!(message.contains(error) && message.contains(help), "{message}");
     }
+}
+
+#[test]
+fn open_fails_on_io_errors() {
+    let dir = TempDir::new();
+    fs::create_dir(dir.wal()).unwrap();
+    let error = dir.open().unwrap_err().to_string();
+    assert!(error.contains("wal.1: cannot open the log") && error.contains("--data-dir"), "{error}");
     let file = std::env::current_exe().unwrap();
     let error = open(&file, NODE, CLUSTER_SIZE).unwrap_err().to_string();
     assert!(error.contains("cannot create the directory") && error.contains("--data-dir"), "{error}");

@@ -1,16 +1,15 @@
 //! The cost of a node, in counts, never in time: disk syncs, messages and bytes for each committed entry, messages for
 //! each heartbeat, bytes of snapshots for each byte of the log. It prints the numbers:
 //! `cargo test --test nodes counts -- --include-ignored --nocapture`.
-#![cfg(target_os = "linux")] // what a process costs is read from /proc
 
-use std::collections::BTreeSet;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+#[cfg(target_os = "linux")]
+use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
-use crate::common::appender::Appender;
-use crate::common::{Lab, PATIENCE, proc_figure};
+use crate::common::Lab;
+#[cfg(target_os = "linux")]
+use crate::common::proc_figure;
 use raft_lab::event::{Event, Fact};
 use raft_lab::wire::client::NodeStatus;
 
@@ -27,8 +26,11 @@ fn statuses(lab: &Lab) -> Vec<NodeStatus> {
 
 /// Requests collect while a sync runs. Without a minimum time for it, a fast disk on a busy machine gets small batches.
 #[test]
-#[cfg(target_env = "gnu")] // LD_PRELOAD
+#[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn many_clients_share_their_syncs() {
+    use crate::common::{PATIENCE, appender::Appender};
+    use std::time::Instant;
+
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
     let slow = crate::slow_disk::SlowLab::start();
@@ -107,6 +109,7 @@ fn with_the_lowest_limit_in_a_cluster_of_five_not_every_entry_makes_a_snapshot()
 }
 
 /// The most that a node uses, in KiB: memory, and disk.
+#[cfg(target_os = "linux")]
 fn used(lab: &Lab) -> (u64, u64) {
     // Blocks of 512 bytes, as `du` counts: the log file's length is set ahead of its content. A file may be deleted
     // while its directory is read.
@@ -121,6 +124,7 @@ fn used(lab: &Lab) -> (u64, u64) {
 /// History grows tenfold after the first look; memory and disk do not.
 #[test]
 #[ignore = "long"]
+#[cfg(target_os = "linux")] // memory use is read from /proc
 fn three_hundred_thousand_puts_on_a_hundred_keys() {
     const BATCH: usize = 500;
     let lab = Lab::start_with(3, &PATIENT);
@@ -152,6 +156,7 @@ fn three_hundred_thousand_puts_on_a_hundred_keys() {
 /// at a time. It applies ten thousand entries in a step, and begins no file meanwhile.
 #[test]
 #[ignore = "long"]
+#[cfg(target_os = "linux")] // memory use is read from /proc
 fn long_strings_take_their_memory_once_and_few_snapshots() {
     const STRINGS: usize = 16_000;
     let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), PATIENT[0], PATIENT[1]]);

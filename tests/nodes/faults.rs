@@ -1,10 +1,11 @@
 //! Faults that a client orders, on real nodes: each has its effect, is in the log, and ends at its time.
 
-use std::net::TcpListener;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{CALM, Lab, copy_program, started_by};
+use crate::common::{CALM, Lab};
+#[cfg(unix)]
+use crate::common::{copy_program, started_by};
 
 /// Orders a fault and expects `ok fault`.
 #[track_caller]
@@ -201,8 +202,9 @@ fn a_pause_is_as_if_stopped() {
     lab.judge();
 }
 
-/// The process stays. It needs no program file: a new build may have replaced it.
+/// The process stays. On Linux it needs no program file: a new build may have replaced it.
 #[test]
+#[cfg(unix)] // `crash --for` needs exec
 fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     let mut lab = Lab::prepare(3, &[]);
     let file = lab.data_dir(1).with_file_name("program");
@@ -213,7 +215,9 @@ fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     }
     let leader = lab.wait_for_leader();
     lab.append("kept");
-    std::fs::remove_file(&file).unwrap();
+    if cfg!(target_os = "linux") {
+        std::fs::remove_file(&file).unwrap();
+    }
     let (term, pid) = (lab.status(leader).unwrap().term, lab.pid(leader));
     let [a, b] = lab.others(leader)[..] else { panic!() };
     order(&lab, leader, &format!("cut {a} {b}"));
@@ -221,7 +225,7 @@ fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     order(&lab, leader, "crash --for 3s");
     // The port is closed, and free, though the process is there.
     lab.wait_until("the port is closed", || lab.connect(leader).is_err().then_some(()));
-    assert!(TcpListener::bind(lab.address(leader)).is_ok() || began.elapsed() > Duration::from_secs(3));
+    assert!(std::net::TcpListener::bind(lab.address(leader)).is_ok() || began.elapsed() > Duration::from_secs(3));
     lab.append("without it");
     let status = lab.wait_until("it is back", || lab.status(leader));
     assert!(began.elapsed() >= Duration::from_secs(3) && status.uptime < began.elapsed());

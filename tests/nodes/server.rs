@@ -208,7 +208,15 @@ fn without_a_majority_it_says_what_may_still_happen() {
         assert!(!response.error().contains(" --"), "an HTTP client has no options: {}", response.body);
     };
     refused(others[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
-    others.iter().for_each(|node| lab.pause(*node));
+    for node in &others {
+        #[cfg(unix)]
+        lab.pause(*node);
+        // Windows cannot stop a process with a signal, so the followers hold back their answers instead.
+        #[cfg(windows)]
+        for fault in ["timer off".to_string(), format!("hold {leader}")] {
+            assert_eq!(lab.fault(*node, &fault).unwrap(), "ok fault");
+        }
+    }
     // The leader takes it, and waits for a majority that does not come.
     refused(others[0], "/keys/a", "may still be committed", true);
     others.iter().for_each(|node| lab.kill(*node));

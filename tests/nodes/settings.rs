@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
-use crate::common::program;
+use crate::common::{Lab, program};
 
 /// Runs the node with only these settings. If it starts against expectation, it ends at once with its standard input,
 /// and with exit code 0.
@@ -124,4 +124,12 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
         let version = format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"));
         assert_eq!((output.status.success(), String::from_utf8_lossy(&output.stdout)), (true, version.into()));
     }
+}
+
+/// The tests rely on `--stop-with-stdin` to leave no node behind.
+#[test]
+fn a_node_ends_with_its_standard_input() {
+    let mut lab = Lab::start(1);
+    lab.append("it runs");
+    assert_eq!(lab.stop(1).code(), Some(0));
 }

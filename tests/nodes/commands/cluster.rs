@@ -9,8 +9,9 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::there_is;
-use crate::common::{TempDir, copy_program, free_port, free_ports, program};
+use crate::common::{TempDir, free_port, free_ports, program};
+#[cfg(target_os = "linux")]
+use crate::common::{copy_program, installed::there_is};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -158,6 +159,7 @@ fn no_node_is_left_behind_when_the_client_is_killed() {
 
 /// As a person at a terminal: Ctrl-Z, `bg`, a look at the jobs, `fg`.
 #[test]
+#[cfg(target_os = "linux")] // elsewhere a background job stops when it reads the terminal
 fn it_runs_on_in_the_background_and_takes_orders_again_after_fg() {
     if !there_is("python3") {
         return;
@@ -245,6 +247,7 @@ fn it_says_where_the_page_is_or_which_port_for_it_is_taken() {
 }
 
 #[test]
+#[cfg(target_os = "linux")] // /proc/self/exe
 fn its_nodes_are_the_program_that_it_is_even_after_another_took_its_place() {
     let folder = TempDir::new();
     let alone = folder.path().join("client");

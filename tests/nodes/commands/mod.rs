@@ -9,6 +9,7 @@ mod first_day;
 mod keys;
 mod play;
 mod scenario;
+#[cfg(unix)] // pseudo-terminals
 mod terminal;
 mod verify;
 mod written;

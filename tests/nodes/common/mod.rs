@@ -4,14 +4,21 @@
 pub mod appender;
 pub mod browser;
 pub mod cable;
+mod connection;
 pub mod installed;
 pub mod judge;
+#[cfg(target_os = "linux")]
+mod linux;
 pub mod marked;
 pub mod played;
+mod programs;
+#[cfg(unix)] // pseudo-terminals
 pub mod terminal;
+#[cfg(unix)]
+mod unix;
 pub mod web;
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
@@ -23,6 +30,13 @@ use std::time::{Duration, Instant};
 use raft_lab::event::mark::Mark;
 use raft_lab::types::{EntryId, Role};
 use raft_lab::wire::client::{Answer, NodeStatus};
+
+pub use connection::Connection;
+#[cfg(target_os = "linux")]
+pub use linux::{limited, proc_figure};
+pub use programs::program;
+#[cfg(unix)]
+pub use unix::{copy_program, started_by};
 
 /// How long anything may take before a test calls it broken. A machine that builds and tests many things at once is
 /// slow.
@@ -37,34 +51,6 @@ pub const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEA
 pub const CALM: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 
 static COUNTER: AtomicUsize = AtomicUsize::new(0);
-
-/// Where `node` or `client` is: the one of this build, or that of the folder `PROGRAMS`.
-pub fn program(name: &str) -> String {
-    let built = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
-    std::env::var("PROGRAMS").map_or(built.to_owned(), |folder| format!("{folder}/{name}"))
-}
-
-/// Copies a program to run the copy. Another process does it: no file that is open for writing can be run, and what
-/// another test starts at this moment would inherit it from here.
-pub fn copy_program(name: &str, to: &Path) {
-    let copied = Command::new("cp").arg(program(name)).arg(to).status();
-    assert!(copied.is_ok_and(|status| status.success()), "cannot copy {name} to {}", to.display());
-}
-
-/// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
-pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
-    let mut other = Command::new(program);
-    other.env_clear().envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
-    other.args(words).args(command.get_args());
-    other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    other
-}
-
-/// The same under a limit that a shell sets first, like `ulimit -n 200`.
-pub fn limited(command: &Command, limit: &str) -> Command {
-    let line = format!("{limit}; exec {} \"$@\"", program("node"));
-    started_by("sh", &["-c", &line, "node"], command)
-}
 
 /// Copies the files of a data directory.
 pub fn copy_folder(from: &Path, to: &Path) {
@@ -142,22 +128,6 @@ pub struct Lab {
     ports: Vec<u16>,
     dir: TempDir,
     settings: Vec<(String, String)>,
-}
-
-/// A number from `/proc/PID/status`: `VmRSS` and `VmHWM` in KiB, `Threads`.
-pub fn proc_figure(lab: &Lab, node: usize, name: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", lab.pid(node))).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    let number = line.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
-    number.unwrap_or_else(|| lab.fail(&format!("no {name} of node {node}")))
-}
-
-/// Has each thread of the process stopped? Linux says so in /proc; elsewhere the signal has to do.
-fn stands_still(pid: u32) -> bool {
-    let Ok(mut threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return true };
-    let stopped = |stat: String| stat.contains(") T ");
-    threads
-        .all(|thread| thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat"))).is_ok_and(stopped))
 }
 
 impl Lab {
@@ -311,36 +281,13 @@ impl Lab {
         (1..=self.size()).filter(|node| self.runs(*node)).collect()
     }
 
-    /// Stops the process as a debugger does: it exists, and does nothing.
-    pub fn pause(&self, node: usize) {
-        self.signal(&[node], "-STOP");
-        // `kill` returns before the threads stop: on a busy machine one may answer for some 20 ms more.
-        self.wait_until("the paused node stands still", || stands_still(self.pid(node)).then_some(()));
-    }
-
-    /// Lets these nodes go on in the same moment.
-    pub fn resume_all(&self, nodes: &[usize]) {
-        self.signal(nodes, "-CONT");
-    }
-
     pub fn pid(&self, node: usize) -> u32 {
         self.nodes[node - 1].process.as_ref().map_or_else(|| panic!("node {node} does not run"), |p| p.child.id())
-    }
-
-    fn signal(&self, nodes: &[usize], signal: &str) {
-        let pids = nodes.iter().map(|node| self.pid(*node).to_string());
-        let status = Command::new("kill").arg(signal).args(pids).status();
-        assert!(status.is_ok_and(|status| status.success()), "kill {signal} of {nodes:?}");
-        nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "-STOP", Ordering::Relaxed));
     }
 
     /// The node's log so far, of all its lives, without marks.
     pub fn lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
-    }
-
-    pub fn last_line(&self, node: usize) -> String {
-        lock(&self.nodes[node - 1].lines).last().cloned().unwrap_or_default()
     }
 
     /// [`Lab::lines`] with their marks.
@@ -553,42 +500,4 @@ fn collect(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<String>>>) 
 
 fn lock(lines: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
     lines.lock().unwrap_or_else(|e| e.into_inner())
-}
-
-/// One raw connection to a node.
-pub struct Connection {
-    pub stream: TcpStream,
-    pub reader: BufReader<TcpStream>,
-}
-
-impl Connection {
-    pub fn open(address: SocketAddr) -> io::Result<Connection> {
-        let stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
-        stream.set_nodelay(true)?;
-        Ok(Connection { reader: BufReader::new(stream.try_clone()?), stream })
-    }
-
-    /// Sends lines; adds the last newline if it is missing.
-    pub fn send(&mut self, lines: &str) -> io::Result<()> {
-        let end = if lines.ends_with('\n') { "" } else { "\n" };
-        self.stream.write_all(format!("{lines}{end}").as_bytes())
-    }
-
-    pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.stream.write_all(bytes)
-    }
-
-    /// The next line, without its newline; empty at the end of the stream.
-    pub fn line(&mut self) -> io::Result<String> {
-        Ok(self.whole_line()?.trim_end_matches('\n').to_string())
-    }
-
-    /// The next line with its newline; without one if the stream ended in the middle of it.
-    pub fn whole_line(&mut self) -> io::Result<String> {
-        let mut line = String::new();
-        self.reader.read_line(&mut line)?;
-        Ok(line)
-    }
 }

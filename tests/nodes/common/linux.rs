@@ -1,0 +1,25 @@
+//! Helpers that limit and measure the resources of a node, which the tests do only on Linux.
+
+use std::process::Command;
+
+use super::{Lab, lock, program, started_by};
+
+/// A node's command under a limit that a shell sets first, like `ulimit -n 200`.
+pub fn limited(command: &Command, limit: &str) -> Command {
+    let line = format!("{limit}; exec {} \"$@\"", program("node"));
+    started_by("sh", &["-c", &line, "node"], command)
+}
+
+/// A number from `/proc/PID/status`: `VmRSS` and `VmHWM` in KiB, `Threads`.
+pub fn proc_figure(lab: &Lab, node: usize, name: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", lab.pid(node))).unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let number = line.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
+    number.unwrap_or_else(|| lab.fail(&format!("no {name} of node {node}")))
+}
+
+impl Lab {
+    pub fn last_line(&self, node: usize) -> String {
+        lock(&self.nodes[node - 1].lines).last().cloned().unwrap_or_default()
+    }
+}

@@ -1,0 +1,52 @@
+//! Helpers that need signals or the standard programs of Unix.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::atomic::Ordering;
+
+use super::{Lab, program};
+
+/// Copies a program to run the copy. Another process does it: no file that is open for writing can be run, and what
+/// another test starts at this moment would inherit it from here.
+pub fn copy_program(name: &str, to: &Path) {
+    let copied = Command::new("cp").arg(program(name)).arg(to).status();
+    assert!(copied.is_ok_and(|status| status.success()), "cannot copy {name} to {}", to.display());
+}
+
+/// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
+pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
+    let mut other = Command::new(program);
+    other.env_clear().envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
+    other.args(words).args(command.get_args());
+    other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    other
+}
+
+/// Has each thread of the process stopped? Linux says so in /proc; elsewhere the signal has to do.
+fn stands_still(pid: u32) -> bool {
+    let Ok(mut threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return true };
+    let stopped = |stat: String| stat.contains(") T ");
+    threads
+        .all(|thread| thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat"))).is_ok_and(stopped))
+}
+
+impl Lab {
+    /// Stops the process as a debugger does: it exists, and does nothing.
+    pub fn pause(&self, node: usize) {
+        self.signal(&[node], "-STOP");
+        // `kill` returns before the threads stop: on a busy machine one may answer for some 20 ms more.
+        self.wait_until("the paused node stands still", || stands_still(self.pid(node)).then_some(()));
+    }
+
+    /// Lets these nodes go on in the same moment.
+    pub fn resume_all(&self, nodes: &[usize]) {
+        self.signal(nodes, "-CONT");
+    }
+
+    fn signal(&self, nodes: &[usize], signal: &str) {
+        let pids = nodes.iter().map(|node| self.pid(*node).to_string());
+        let status = Command::new("kill").arg(signal).args(pids).status();
+        assert!(status.is_ok_and(|status| status.success()), "kill {signal} of {nodes:?}");
+        nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "-STOP", Ordering::Relaxed));
+    }
+}
