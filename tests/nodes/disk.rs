@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use crate::common::appender::Appender;
-use crate::common::{Lab, PATIENCE, free_port, limited, program};
+use crate::common::{Lab, PATIENCE, clean_command, free_port, limited, program};
 use raft_lab::event::Fact;
 
 /// Nothing may disturb a leader here.
@@ -143,8 +143,8 @@ fn a_directory_that_is_not_its_own_and_a_taken_port_are_refused() {
         ("1", &five, &free, &own, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
         ("1", &three, &free, &device, &["/wal.1: cannot sync", "a regular file that supports fsync"]),
     ] {
-        let mut command = Command::new(program("node"));
-        command.env_clear().args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(directory);
+        let mut command = clean_command(program("node"));
+        command.args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(directory);
         let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{error}"));
         let error = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");

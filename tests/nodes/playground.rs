@@ -11,7 +11,7 @@ use crate::common::browser::Browser;
 use crate::common::installed::skipped;
 use crate::common::web::json::Json;
 use crate::common::web::member;
-use crate::common::{TempDir, program};
+use crate::common::{TempDir, clean_command, program};
 
 const PLAY: &str = "['client', 'play', '--json', '-']";
 
@@ -41,8 +41,8 @@ fn made(folder: &Path) -> Option<PathBuf> {
 
 /// What `client play --json` prints about a link, or with `-` about this story.
 fn native(link: &str, story: &str) -> String {
-    let mut client = Command::new(program("client"));
-    client.env_clear().args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut client = clean_command(program("client"));
+    client.args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = client.spawn().unwrap();
     client.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
     String::from_utf8(client.wait_with_output().unwrap().stdout).unwrap()

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::common::installed::there_is;
 use crate::common::web::json::Json;
 use crate::common::web::{Web, command, member};
-use crate::common::{CALM, Lab, PATIENCE, free_ports, program};
+use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program};
 
 #[test]
 fn the_handouts_requests_with_curl() {
@@ -237,8 +237,7 @@ fn without_a_choice_it_takes_the_next_ports_that_are_free() {
     let lab = Lab::prepare(3, &[]);
     // If this fails, another program has it already, which is the same.
     let _taken = TcpListener::bind(("127.0.0.1", 8081));
-    let mut child = Command::new(program("client"))
-        .env_clear()
+    let mut child = clean_command(program("client"))
         .env("CLUSTER", lab.peers())
         .args(["web", "--stop-with-stdin"])
         .stdin(Stdio::piped())

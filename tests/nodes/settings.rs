@@ -1,14 +1,14 @@
 //! The node's command line for its users: exit codes, and what is printed where.
 
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::common::{Lab, program};
+use crate::common::{Lab, clean_command, program};
 
 /// Runs the node with only these settings. If it starts against expectation, it ends at once with its standard input,
 /// and with exit code 0.
 fn node(args: &[&str], environment: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(program("node"));
-    command.args(args).env_clear().envs(environment.iter().copied()).stdin(Stdio::null());
+    let mut command = clean_command(program("node"));
+    command.args(args).envs(environment.iter().copied()).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the node: {error}"))
 }
 
@@ -81,8 +81,8 @@ fn what_is_no_text_is_refused() {
 
     let latin = OsStr::from_bytes(b"d\xe9");
     for (flag, variable) in [(Some("--data-dir"), None), (None, Some("DATA_DIR"))] {
-        let mut command = Command::new(program("node"));
-        command.arg("1").env_clear().stdin(Stdio::null()).current_dir(std::env::temp_dir());
+        let mut command = clean_command(program("node"));
+        command.arg("1").stdin(Stdio::null()).current_dir(std::env::temp_dir());
         if let Some(flag) = flag {
             command.arg(flag).arg(latin);
         }

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{TempDir, free_port, free_ports, program};
+use crate::common::{TempDir, clean_command, free_port, free_ports, program, temp_variables};
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, installed::there_is};
 
@@ -27,8 +27,8 @@ struct Running {
 }
 
 fn client(arguments: &[&str]) -> Command {
-    let mut command = Command::new(program("client"));
-    command.env_clear().args(arguments).stdin(Stdio::null());
+    let mut command = clean_command(program("client"));
+    command.args(arguments).stdin(Stdio::null());
     command
 }
 
@@ -182,7 +182,7 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
 fn its_temporary_folder_ends_with_its_process_group() {
     let (temporary, base) = (TempDir::new(), free_port().to_string());
     let mut command = client(&["cluster", "1", "--base-port", &base]);
-    command.env("TMPDIR", temporary.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.envs(temp_variables(temporary.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains(" START ")));
@@ -238,7 +238,7 @@ fn it_says_where_the_page_is_or_which_port_for_it_is_taken() {
 
     let (ports, http, temporary) = (free_port().to_string(), place.rsplit(':').next().unwrap(), TempDir::new());
     let mut command = client(&["cluster", "1", "--base-port", &ports, "--http-base", http]);
-    let output = command.env("TMPDIR", temporary.path()).output().unwrap();
+    let output = command.envs(temp_variables(temporary.path())).output().unwrap();
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{why}");
     assert!(why.contains(&format!("cannot listen on {place} for node_1")) && why.contains("--http-base"), "{why}");
@@ -252,9 +252,9 @@ fn its_nodes_are_the_program_that_it_is_even_after_another_took_its_place() {
     let folder = TempDir::new();
     let alone = folder.path().join("client");
     copy_program("client", &alone);
-    let mut command = Command::new(&alone);
+    let mut command = clean_command(&alone);
     // As in the `cargo run` of another project, whose own `node` must stay as it is.
-    command.env_clear().env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", folder.path());
+    command.env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", folder.path());
     let mut cluster = Running::start_as(command, 1);
     cluster.wait_for(&["candidate -> leader"]);
     fs::remove_file(&alone).unwrap();

@@ -1,14 +1,14 @@
 //! `client fault`, `partition`, `heal` and `split-vote` on real nodes: their effect, their words, their end.
 
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, program};
 use raft_lab::event::Fact;
 use raft_lab::types::Role;
 
 fn client(lab: &Lab, arguments: &[&str]) -> Output {
-    let mut command = Command::new(program("client"));
-    command.env_clear().env("CLUSTER", lab.peers()).args(arguments).stdin(Stdio::null());
+    let mut command = clean_command(program("client"));
+    command.env("CLUSTER", lab.peers()).args(arguments).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 

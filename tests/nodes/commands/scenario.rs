@@ -3,9 +3,9 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, played, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, played, program};
 
 /// Names and numbers stay: programs use them.
 const SCENARIOS: [&str; 19] = [
@@ -31,8 +31,8 @@ const SCENARIOS: [&str; 19] = [
 ];
 
 fn client(arguments: &[&str], input: &[u8]) -> Output {
-    let mut command = Command::new(program("client"));
-    command.env_clear().args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut command = clean_command(program("client"));
+    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut client = command.spawn().unwrap();
     client.stdin.take().unwrap().write_all(input).unwrap();
     client.wait_with_output().unwrap()

@@ -3,10 +3,10 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use crate::common::marked::marked;
-use crate::common::{TempDir, program};
+use crate::common::{TempDir, clean_command, program};
 use raft_lab::types::EntryId;
 use raft_lab::types::sum::{Content, chain};
 
@@ -80,8 +80,8 @@ fn story() -> String {
 
 /// The program's exit code and what it says, for these files' names and for standard input.
 fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
-    let mut command = Command::new(program("client"));
-    command.env_clear().arg("verify").args(arguments);
+    let mut command = clean_command(program("client"));
+    command.arg("verify").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     // Who refuses the arguments does not read.

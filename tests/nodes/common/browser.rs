@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::installed::there_is;
 use super::web::json::Json;
 use super::web::member;
-use super::{PATIENCE, TempDir, free_port};
+use super::{PATIENCE, TempDir, free_port, temp_variables};
 
 /// The driver ends with its standard input, however the test ends; and the browser with the pipe to its driver.
 const DRIVER: &str = "chromedriver --port=$0 & read -r end; kill $!";
@@ -34,7 +34,7 @@ impl Browser {
         }
         let (dir, port) = (TempDir::new(), free_port());
         let mut command = Command::new("sh");
-        command.args(["-c", DRIVER, &port.to_string()]).env("TMPDIR", dir.path());
+        command.args(["-c", DRIVER, &port.to_string()]).envs(temp_variables(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut browser = Browser { driver, port, kept: Cell::default(), session: String::new(), dir };
         let deadline = Instant::now() + PATIENCE;

@@ -34,7 +34,7 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 pub use connection::Connection;
 #[cfg(target_os = "linux")]
 pub use linux::{limited, proc_figure};
-pub use programs::program;
+pub use programs::{clean_command, program, temp_variables};
 #[cfg(unix)]
 pub use unix::{copy_program, started_by};
 
@@ -205,8 +205,8 @@ impl Lab {
 
     /// The command that starts a node, for tests that change it.
     pub fn command(&self, node: usize) -> Command {
-        let mut command = Command::new(program("node"));
-        command.env_clear().envs(self.settings.iter().map(|(key, value)| (key, value)));
+        let mut command = clean_command(program("node"));
+        command.envs(self.settings.iter().map(|(key, value)| (key, value)));
         command.env("PEERS", self.peers()).env("LISTEN", self.address(node).to_string());
         command.env("DATA_DIR", self.data_dir(node)).arg(node.to_string()).arg("--stop-with-stdin");
         command.current_dir(self.dir.path());

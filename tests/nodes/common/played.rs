@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{free_port, program};
+use super::{clean_command, free_port, program};
 
 pub const SESSION: &str = "session 4-00000000000000aa\n";
 
@@ -99,8 +99,8 @@ pub fn nobody() -> String {
 }
 
 pub fn command(places: &[&str], arguments: &[&str]) -> Command {
-    let mut command = Command::new(program("client"));
-    command.env_clear().env("CLUSTER", places.join(",")).args(arguments).stdin(Stdio::null());
+    let mut command = clean_command(program("client"));
+    command.env("CLUSTER", places.join(",")).args(arguments).stdin(Stdio::null());
     command
 }
 

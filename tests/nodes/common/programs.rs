@@ -1,7 +1,29 @@
 //! Finds and starts the two binaries.
 
+use std::env::{self, consts::EXE_SUFFIX};
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::Command;
+
+/// On Windows a process cannot open a socket without the first variable, or find the temporary directory without the
+/// others.
+const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
+
 /// Where `node` or `client` is: the one of this build, or that of the folder `PROGRAMS`.
 pub fn program(name: &str) -> String {
     let built = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
-    std::env::var("PROGRAMS").map_or(built.to_owned(), |folder| format!("{folder}/{name}"))
+    let in_folder = |folder| Path::new(&folder).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
+    env::var("PROGRAMS").map_or(built.to_owned(), in_folder)
+}
+
+/// A command that inherits only the variables that the system needs. Use it instead of `Command::env_clear`.
+pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.env_clear().envs(SYSTEM_VARIABLES.iter().filter_map(|name| Some((name, env::var_os(name)?))));
+    command
+}
+
+/// The variables that make `path` a child's temporary directory, on Unix and on Windows.
+pub fn temp_variables(path: &Path) -> [(&str, &Path); 2] {
+    [("TMPDIR", path), ("TMP", path)]
 }

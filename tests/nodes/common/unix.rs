@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
 
-use super::{Lab, program};
+use super::{Lab, clean_command, program};
 
 /// Copies a program to run the copy. Another process does it: no file that is open for writing can be run, and what
 /// another test starts at this moment would inherit it from here.
@@ -15,8 +15,8 @@ pub fn copy_program(name: &str, to: &Path) {
 
 /// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
 pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
-    let mut other = Command::new(program);
-    other.env_clear().envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
+    let mut other = clean_command(program);
+    other.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
     other.args(words).args(command.get_args());
     other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     other

@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::lines::assert_event;
 use super::{NODE_VERSION, assert_form, assert_members, has_form};
-use crate::common::{CALM, Lab, TempDir, free_port, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, free_port, program};
 
 pub fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
@@ -23,14 +23,14 @@ pub fn run(mut command: Command, input: &str) -> Output {
 }
 
 pub fn node(words: &[&str]) -> Command {
-    let mut command = Command::new(program("node"));
-    command.env_clear().args(words);
+    let mut command = clean_command(program("node"));
+    command.args(words);
     command
 }
 
 pub fn client(words: &[&str]) -> Command {
-    let mut command = Command::new(program("client"));
-    command.env_clear().args(words);
+    let mut command = clean_command(program("client"));
+    command.args(words);
     command
 }
 
