@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use crate::common::installed::skipped;
 use crate::common::played::*;
-use crate::common::{CALM, Lab, TempDir, free_port, program};
+use crate::common::{CALM, Lab, TempDir, free_port};
 use raft_lab::text::quote;
 
 /// Runs a command with this standard input.
@@ -321,28 +320,28 @@ fn a_person_at_the_port_is_answered() {
     lab.wait_for_lines(1, &wrong, 1);
 }
 
-/// `columns` asks the terminal for its width. `script` makes a terminal.
+/// `columns` asks the terminal for its width.
 #[test]
+#[cfg(unix)] // pseudo-terminals
 fn columns_are_as_wide_as_the_terminal() {
+    use crate::common::{installed::there_is, terminal::Terminal};
+
+    if !there_is("python3") {
+        return;
+    }
     let folder = TempDir::new();
     let log = folder.path().join("run.log");
     let mut file = File::create(&log).unwrap();
     for node in 1..=3 {
         writeln!(file, "12:00:00.00{node} node_{node} t1  FOLLOWER  COMMIT     2@1 \"x\"").unwrap();
     }
-    let shown = |size: &str| {
-        let line = format!("stty cols {size}; {} columns {}", program("client"), log.display());
-        let mut script = std::process::Command::new("script");
-        script.args(["-qec", &line, "/dev/null"]).env_remove("COLUMNS").env("NO_COLOR", "1").stdin(Stdio::null());
-        Some(String::from_utf8_lossy(&script.output().ok()?.stdout).into_owned())
-    };
-    let Some(narrow) = shown("61") else {
-        return skipped("the test of the terminal width is skipped: `script` is not installed");
-    };
     // The time, then three columns of 16 characters; or of 62.
-    let names = |text: &str| text.lines().find(|line| line.starts_with("time (UTC)")).map(str::to_string);
-    let width = |text: &str| names(text).and_then(|line| Some(line.find("node_2")? - line.find("node_1")?));
-    assert_eq!(width(&narrow), Some(16), "{narrow}");
-    let wide = shown("199").unwrap_or_default();
-    assert_eq!(width(&wide), Some(62), "{wide}");
+    for (size, expected) in [(61, 16), (199, 62)] {
+        let terminal = Terminal::after(&format!("stty cols {size}"), &["columns", log.to_str().unwrap()]);
+        let width = terminal.wait_until("the names of the nodes", |rows| {
+            let names = rows.iter().find(|row| row.starts_with("time (UTC)"))?;
+            Some(names.find("node_2")? - names.find("node_1")?)
+        });
+        assert_eq!(width, expected, "{:#?}", terminal.rows());
+    }
 }

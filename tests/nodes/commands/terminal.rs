@@ -97,7 +97,7 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
         return;
     }
     let (folder, nodes, page) = (TempDir::new(), free_ports(3).to_string(), free_ports(3).to_string());
-    let setup = format!("stty cols 80 rows 24; export TMPDIR={}; echo $$", folder.path().display());
+    let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", folder.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
     let mut cluster =
         Terminal::after(&setup, &[&["cluster", "--base-port", &nodes, "--http-base", &page], &timers[..]].concat());

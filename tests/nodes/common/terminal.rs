@@ -10,9 +10,17 @@ use super::{PATIENCE, program};
 
 /// Gives the program a terminal, after the shell command in the first argument. Where the tests run in the background,
 /// a shell may have switched Ctrl-C off.
-const PTY: &str = "import pty, signal, sys
+///
+/// When the program has ended, a read fails on Linux, but returns nothing on macOS. Before Python 3.10, `pty.spawn`
+/// returns only after a failure, so `read` raises one.
+const PTY: &str = "import os, pty, signal, sys
+def read(terminal):
+    data = os.read(terminal, 1024)
+    if not data:
+        raise OSError('closed')
+    return data
 signal.signal(signal.SIGINT, signal.SIG_DFL)
-pty.spawn(['sh', '-c', sys.argv[1] + '\\nexec \"$@\"', 'sh'] + sys.argv[2:])";
+pty.spawn(['sh', '-c', sys.argv[1] + '\\nexec \"$@\"', 'sh'] + sys.argv[2:], read)";
 
 pub struct Terminal {
     child: Child,
