@@ -1,10 +1,9 @@
 //! Clients that run for a long time, with real processes: the cluster's data is replaced under them, their sessions
 //! expire, they are suspended, and nodes come and go. `tests/simulation/long_lived.rs` mixes all of that.
-#![cfg(unix)] // SIGSTOP
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -46,10 +45,6 @@ impl Running {
 
     fn reads(&mut self, lines: &str) {
         self.child.stdin.as_mut().unwrap().write_all(lines.as_bytes()).unwrap();
-    }
-
-    fn signal(&self, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().unwrap().success());
     }
 
     /// Closes its input, and waits until it ends with this code. Returns its output.
@@ -231,15 +226,18 @@ fn follow_outlasts_the_default_timeout_but_not_an_explicit_one() {
 }
 
 #[test]
+#[cfg(unix)] // SIGSTOP
 fn a_suspended_client_asks_again() {
+    use crate::common::send_signal;
+
     let mut lab = Lab::prepare(1, &[]);
     let append = Running::start(&lab, &["--timeout", "4", "append", "x"]);
     append.prints(&lab, "no leader yet");
-    append.signal("-STOP");
+    send_signal("STOP", &[append.child.id()]);
     lab.start_node(1);
     lab.wait_for_leader();
     thread::sleep(Duration::from_secs(4));
-    append.signal("-CONT");
+    send_signal("CONT", &[append.child.id()]);
     append.ends(&lab, 0);
 }
 

@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -23,7 +22,7 @@ struct Running {
     /// All lines so far.
     printed: Vec<String>,
     places: String,
-    _data: TempDir,
+    data: TempDir,
 }
 
 fn client(arguments: &[&str]) -> Command {
@@ -51,7 +50,7 @@ impl Running {
         thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
         let places: Vec<_> = (base..base + size).map(|port| format!("127.0.0.1:{port}")).collect();
         let orders = child.stdin.take();
-        Running { child, orders, lines, printed: Vec::new(), places: places.join(","), _data: data }
+        Running { child, orders, lines, printed: Vec::new(), places: places.join(","), data }
     }
 
     /// Waits for a line with all these parts.
@@ -82,6 +81,21 @@ impl Running {
         let greeting = self.printed.iter().filter(|line| line.contains(" runs at "));
         greeting.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
     }
+
+    /// Waits until its `size` nodes have ended. The system then releases the locks on their directories.
+    fn wait_until_nodes_are_gone(&self, size: usize) {
+        let (processes, deadline) = (self.processes(), Instant::now() + LIMIT);
+        assert_eq!(processes.len(), size);
+        for node in 1..=size {
+            let lock = fs::File::open(self.data.path().join(format!("node_{node}/lock"))).unwrap();
+            while lock.try_lock().is_err() {
+                assert!(Instant::now() < deadline, "node_{node} was left behind");
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+        #[cfg(target_os = "linux")]
+        gone(&processes);
+    }
 }
 
 impl Drop for Running {
@@ -92,10 +106,11 @@ impl Drop for Running {
 }
 
 /// Waits until none of these processes is a running node.
+#[cfg(target_os = "linux")] // /proc
 fn gone(processes: &[String]) {
     let deadline = Instant::now() + LIMIT;
     for process in processes {
-        let command = Path::new("/proc").join(process).join("cmdline");
+        let command = format!("/proc/{process}/cmdline");
         while fs::read_to_string(&command).is_ok_and(|command| command.contains("\0node\0--id=")) {
             assert!(Instant::now() < deadline, "node process {process} was left behind");
             thread::sleep(Duration::from_millis(20));
@@ -139,22 +154,18 @@ fn a_cluster_without_docker() {
     cluster.wait_for(&["invalid command \"dance 1\""]);
     let torn = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
     assert_eq!(cluster.printed.iter().find(torn), None);
-    let processes = cluster.processes();
-    assert_eq!(processes.len(), 3);
     cluster.order("quit");
     assert_eq!(cluster.child.wait().unwrap().code(), Some(0));
-    gone(&processes);
+    cluster.wait_until_nodes_are_gone(3);
 }
 
 #[test]
 fn no_node_is_left_behind_when_the_client_is_killed() {
     let mut cluster = Running::start(2);
     cluster.wait_for(&["candidate -> leader"]);
-    let processes = cluster.processes();
-    assert_eq!(processes.len(), 2);
     cluster.child.kill().unwrap();
     cluster.child.wait().unwrap();
-    gone(&processes);
+    cluster.wait_until_nodes_are_gone(2);
 }
 
 /// As a person at a terminal: Ctrl-Z, `bg`, a look at the jobs, `fg`.
@@ -188,8 +199,7 @@ fn its_temporary_folder_ends_with_its_process_group() {
     assert!(lines.any(|line| line.contains(" START ")));
     let left = || fs::read_dir(temporary.path()).unwrap().count();
     assert_eq!(left(), 1);
-    let group = format!("-{}", child.id());
-    assert!(Command::new("kill").args(["-TERM", "--", &group]).status().unwrap().success());
+    crate::common::send_signal("TERM", &[format!("-{}", child.id())]);
     child.wait().unwrap();
     let deadline = Instant::now() + LIMIT;
     while left() > 0 {
@@ -211,6 +221,8 @@ fn the_end_of_its_reader_is_a_normal_end() {
     let mut first = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut first).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
+    // The node may not have locked its directory yet, so only /proc can tell.
+    #[cfg(target_os = "linux")]
     gone(&[first.trim().rsplit(' ').next().unwrap().to_string()]);
 }
 

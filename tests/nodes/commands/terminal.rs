@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use crate::common::installed::there_is;
 use crate::common::terminal::Terminal;
-use crate::common::{Lab, PATIENT, TempDir, free_ports, program};
+use crate::common::{Lab, PATIENT, TempDir, free_ports, program, send_signal};
 
 fn watch(lab: &Lab) -> Terminal {
     Terminal::start(&["--cluster", &lab.peers(), "watch"])
@@ -111,7 +111,7 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
     let started = cluster.wait_for(stopped, &["START node_3 of 3"]);
     // It may have been the leader, and may win the next election.
     cluster.wait_for(started, &["node_3", " COMMIT "]);
-    assert!(Command::new("kill").args(["-9", &cluster.rows()[0]]).status().unwrap().success());
+    send_signal("KILL", &[&cluster.rows()[0]]);
     cluster.wait_for_end();
 
     let rows = cluster.rows();
@@ -136,13 +136,12 @@ fn rows_that_the_shell_wrote_while_watch_was_suspended_stay() {
     let mut watch = Terminal::after("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peers(), "watch"]);
     watch.wait_for(0, &["HEARTBEAT ", " in "]);
     let process = watch.rows()[0].clone();
-    let signal = |name: &str| assert!(Command::new("kill").args([name, &process]).status().unwrap().success());
-    signal("-STOP");
+    send_signal("STOP", &[&process]);
     thread::sleep(Duration::from_millis(1500));
     // The terminal echoes it.
     watch.types("of the shell\n");
     let typed = watch.wait_for(0, &["of the shell"]);
-    signal("-CONT");
+    send_signal("CONT", &[&process]);
     watch.wait_for(typed + 1, &["HEARTBEAT ", " in "]);
     assert_eq!(watch.rows()[typed], "of the shell");
 }

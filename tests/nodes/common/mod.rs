@@ -36,7 +36,7 @@ pub use connection::Connection;
 pub use linux::{limited, proc_figure};
 pub use programs::{clean_command, program, temp_variables};
 #[cfg(unix)]
-pub use unix::{copy_program, started_by};
+pub use unix::{copy_program, send_signal, started_by};
 
 /// How long anything may take before a test calls it broken. A machine that builds and tests many things at once is
 /// slow.

@@ -22,31 +22,44 @@ pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
     other
 }
 
-/// Has each thread of the process stopped? Linux says so in /proc; elsewhere the signal has to do.
+/// Sends a signal, like `STOP`, to processes. A negative number is a process group. The shell's `kill` takes the same
+/// arguments on every system.
+pub fn send_signal(signal: &str, pids: &[impl ToString]) {
+    let pids: Vec<String> = pids.iter().map(ToString::to_string).collect();
+    let status = Command::new("sh").args(["-c", "kill -s \"$0\" -- \"$@\"", signal]).args(&pids).status();
+    assert!(status.is_ok_and(|status| status.success()), "cannot send {signal} to {pids:?}");
+}
+
+/// Has each thread of the process stopped?
+#[cfg(target_os = "linux")]
 fn stands_still(pid: u32) -> bool {
-    let Ok(mut threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return true };
+    let mut threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let stopped = |stat: String| stat.contains(") T ");
     threads
         .all(|thread| thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat"))).is_ok_and(stopped))
 }
 
+#[cfg(not(target_os = "linux"))]
+fn stands_still(pid: u32) -> bool {
+    let state = Command::new("ps").args(["-o", "state=", "-p", &pid.to_string()]).output().unwrap();
+    state.stdout.trim_ascii().starts_with(b"T")
+}
+
 impl Lab {
     /// Stops the process as a debugger does: it exists, and does nothing.
     pub fn pause(&self, node: usize) {
-        self.signal(&[node], "-STOP");
+        self.signal(&[node], "STOP");
         // `kill` returns before the threads stop: on a busy machine one may answer for some 20 ms more.
         self.wait_until("the paused node stands still", || stands_still(self.pid(node)).then_some(()));
     }
 
     /// Lets these nodes go on in the same moment.
     pub fn resume_all(&self, nodes: &[usize]) {
-        self.signal(nodes, "-CONT");
+        self.signal(nodes, "CONT");
     }
 
     fn signal(&self, nodes: &[usize], signal: &str) {
-        let pids = nodes.iter().map(|node| self.pid(*node).to_string());
-        let status = Command::new("kill").arg(signal).args(pids).status();
-        assert!(status.is_ok_and(|status| status.success()), "kill {signal} of {nodes:?}");
-        nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "-STOP", Ordering::Relaxed));
+        send_signal(signal, &nodes.iter().map(|node| self.pid(*node)).collect::<Vec<_>>());
+        nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "STOP", Ordering::Relaxed));
     }
 }
