@@ -367,6 +367,7 @@ impl Transfer {
     }
 }
 
+#[cfg(target_os = "linux")] // other systems may sync /dev/null
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -384,11 +384,19 @@ fn open_fails_on_io_errors() {
 
 #[test]
 fn failed_write_or_sync_closes_the_log_permanently() {
-    for (device, text) in [("/dev/full", "cannot write batch 2 at byte"), ("/dev/null", "cannot sync batch 2 at byte")]
-    {
+    let read_only = fs::File::open(std::env::current_exe().unwrap()).unwrap();
+    #[cfg(target_os = "linux")] // /dev/full is always full, and /dev/null fails to sync
+    let device = |path| OpenOptions::new().write(true).open(path).unwrap();
+    for (file, text) in [
+        (read_only, "cannot write batch 2 at byte"),
+        #[cfg(target_os = "linux")]
+        (device("/dev/full"), "cannot write batch 2 at byte"),
+        #[cfg(target_os = "linux")]
+        (device("/dev/null"), "cannot sync batch 2 at byte"),
+    ] {
         let dir = TempDir::new();
         let mut wal = dir.open().unwrap().wal;
-        let real_file = wal.replace_file(OpenOptions::new().write(true).open(device).unwrap());
+        let real_file = wal.replace_file(file);
         let error = wal.append(&[vote(1, 1)]).unwrap_err().to_string();
         assert!(error.contains(text), "{error}");
         let syncs = wal.syncs();

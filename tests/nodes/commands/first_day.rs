@@ -1,6 +1,6 @@
 //! Tests a new user's problems: typing mistakes, a full output, a node that hangs, waiting.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
 use std::sync::Arc;
@@ -30,6 +30,19 @@ fn obliging() -> Played {
     })
 }
 
+/// Outputs on which each write fails. Only Linux has a device that is always full.
+fn failing_outputs() -> Vec<Stdio> {
+    vec![
+        #[cfg(target_os = "linux")]
+        File::options().write(true).open("/dev/full").unwrap().into(),
+        // A socket without a destination. A read-only file would not do, because std ignores EBADF on standard output.
+        #[cfg(unix)]
+        std::os::fd::OwnedFd::from(std::os::unix::net::UnixDatagram::unbound().unwrap()).into(),
+        #[cfg(windows)]
+        File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")).unwrap().into(),
+    ]
+}
+
 /// The change is done; its missing answer must not suggest otherwise.
 #[test]
 fn what_became_of_a_write_is_said_even_if_standard_output_is_full() {
@@ -48,13 +61,14 @@ fn what_became_of_a_write_is_said_even_if_standard_output_is_full() {
         let input = TempDir::new();
         let path = input.path().join("input");
         std::fs::write(&path, "line\n").unwrap();
-        let mut command = command(&[&node.address], arguments);
-        command.stdin(File::open(&path).unwrap());
-        let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
-        let output = command.stdout(full).stderr(Stdio::piped()).output().unwrap();
-        let why = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{arguments:?}: {why}");
-        assert!(why.contains("cannot write to standard output") && why.contains(done), "{arguments:?}: {why}");
+        for full in failing_outputs() {
+            let mut command = command(&[&node.address], arguments);
+            command.stdin(File::open(&path).unwrap());
+            let output = command.stdout(full).stderr(Stdio::piped()).output().unwrap();
+            let why = text(&output.stderr);
+            assert_eq!(output.status.code(), Some(1), "{arguments:?}: {why}");
+            assert!(why.contains("cannot write to standard output") && why.contains(done), "{arguments:?}: {why}");
+        }
     }
 }
 
