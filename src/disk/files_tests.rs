@@ -328,21 +328,19 @@ fn any_failure_closes_the_log_permanently() {
     let (mut wal, history) = sample_log(&dir);
     fs::create_dir(dir.0.join("wal.2")).unwrap();
     let error = history.rotate(&mut wal, 5).unwrap_err().to_string();
-    assert!(
-        error.contains("wal.2: cannot create the next log file")
-            && error.contains("move the existing file or directory away"),
-        "{error}"
-    );
+    // Windows reports a directory as a denied access.
+    let help = if cfg!(windows) { "choose another directory" } else { "move the existing file or directory away" };
+    assert!(error.contains("wal.2: cannot create the next log file") && error.contains(help), "{error}");
     fs::remove_dir(dir.0.join("wal.2")).unwrap();
     for error in [history.rotate(&mut wal, 5).unwrap_err(), wal.append(&[entry(8, 3, "x")]).unwrap_err()] {
         assert!(error.to_string().contains("the log is closed"), "{error}");
     }
 
-    // A directory occupies the name of the snapshot, so the rename fails.
+    // A directory occupies the name of the snapshot, so the rename fails. Windows could replace an empty one.
     for is_install in [false, true] {
         let dir = TempDir::new();
         let (mut wal, history) = sample_log(&dir);
-        fs::create_dir(dir.0.join("snapshot.2")).unwrap();
+        fs::create_dir_all(dir.0.join("snapshot.2/content")).unwrap();
         let error = if is_install {
             let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening_records(7), stored).unwrap_err()

@@ -3,7 +3,7 @@
 //! `Opened::notes` holds the messages that startup prints for the operator.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR_STR, Path, PathBuf};
 
 use super::super::tests::TempDir;
 use super::super::{Opened, open};
@@ -16,8 +16,9 @@ fn fixture_path(fixture: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8").join(fixture)
 }
 
+/// Leaves out the lock file, which Windows refuses to read while it is locked.
 fn contents(dir: &Path) -> Contents {
-    let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap());
+    let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap()).filter(|file| file.file_name() != "lock");
     let mut files: Contents =
         files.map(|file| (file.file_name().into_string().unwrap(), fs::read(file.path()).unwrap())).collect();
     files.sort();
@@ -87,7 +88,7 @@ fn assert_rejected_unchanged(files: &Contents, node: u64, expected: &str) {
     let dir = dir_with(files);
     let error = open(&dir.0, NodeId(node), 3).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
-    assert_eq!(contents(&dir.0).into_iter().filter(|(name, _)| name != "lock").collect::<Contents>(), *files);
+    assert_eq!(contents(&dir.0), *files);
 }
 
 #[test]
@@ -118,6 +119,7 @@ fn format_is_recorded_and_a_newer_one_is_rejected() {
     ] {
         fs::write(&format_file, text).unwrap();
         let error = open(&dir.0, NodeId(1), 3).err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(error.contains(expected) && error.lines().count() == usize::from(!expected.is_empty()), "{error}");
+        let expected = expected.replace('/', MAIN_SEPARATOR_STR);
+        assert!(error.contains(&expected) && error.lines().count() == usize::from(!expected.is_empty()), "{error}");
     }
 }

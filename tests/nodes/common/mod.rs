@@ -56,8 +56,10 @@ static COUNTER: AtomicUsize = AtomicUsize::new(0);
 pub fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        // The lock file is empty, and Windows refuses to read it while its node runs.
+        let bytes = if file.file_name() == "lock" { Vec::new() } else { std::fs::read(file.path()).unwrap() };
         // The copy may be written, whatever the original.
-        std::fs::write(to.join(file.file_name()), std::fs::read(file.path()).unwrap()).unwrap();
+        std::fs::write(to.join(file.file_name()), bytes).unwrap();
     }
 }
 
