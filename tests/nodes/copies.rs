@@ -1,5 +1,4 @@
 //! Nodes that start from copies of their data directories, with real processes.
-#![cfg(unix)] // SIGKILL
 
 use std::fs;
 use std::process::Stdio;

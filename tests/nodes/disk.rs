@@ -1,15 +1,15 @@
 //! The disk of real nodes: full, torn, damaged, locked, foreign, rotten; and standard output, without which a node does
 //! not go on. `src/disk` has the tests of each file.
-#![cfg(target_os = "linux")] // ulimit
 
 use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::path::{MAIN_SEPARATOR, PathBuf};
+use std::process::Stdio;
+#[cfg(target_os = "linux")]
+use std::{process::Command, time::Instant};
 
-use crate::common::appender::Appender;
-use crate::common::{Lab, PATIENCE, clean_command, free_port, limited, program};
+use crate::common::{Lab, clean_command, free_port, program};
+#[cfg(target_os = "linux")]
+use crate::common::{PATIENCE, appender::Appender, limited};
 use raft_lab::event::Fact;
 
 /// Nothing may disturb a leader here.
@@ -51,12 +51,14 @@ fn assert_says(line: &str, parts: &[&str]) {
 
 /// The node's command with a limit on the size of its files, in blocks of 512 bytes. It ignores the signal for this, so
 /// a write beyond the limit fails as on a full disk: with a part of it written.
+#[cfg(target_os = "linux")] // the shell of macOS counts larger blocks
 fn with_little_room(lab: &Lab, blocks: u32) -> Command {
     limited(&lab.command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
 /// Three nodes, the first with little room. Appends strings, each a little longer than `bytes`, until it has logged
 /// this many errors. Returns how many: all of them are acknowledged.
+#[cfg(target_os = "linux")]
 fn append_until_errors(settings: &[(&str, &str)], blocks: u32, bytes: usize, errors: usize) -> (Lab, usize) {
     let mut lab = Lab::prepare(3, &[&PATIENT, settings].concat());
     let command = with_little_room(&lab, blocks);
@@ -78,6 +80,7 @@ fn append_until_errors(settings: &[(&str, &str)], blocks: u32, bytes: usize, err
 }
 
 #[test]
+#[cfg(target_os = "linux")] // ulimit -f
 fn a_disk_that_fills_up_ends_the_node_and_loses_nothing() {
     let (mut lab, strings) = append_until_errors(&[], 16, 700, 1);
     let error = ends_with_error(&mut lab, 1);
@@ -112,7 +115,12 @@ fn after_a_kill_a_torn_end_is_cut_off_and_damage_in_the_middle_is_refused() {
     for _ in 0..2 {
         assert_says(
             &ends_with_error(&mut lab, 2),
-            &["/wal.1: ", &format!("line {line}"), "byte ", "has lost synced data and cannot start"],
+            &[
+                &format!("{MAIN_SEPARATOR}wal.1: "),
+                &format!("line {line}"),
+                "byte ",
+                "has lost synced data and cannot start",
+            ],
         );
         assert!(read(&wal(&lab, 2)) == damaged);
         lab.start_node(2);
@@ -132,8 +140,13 @@ fn a_directory_that_is_not_its_own_and_a_taken_port_are_refused() {
     lab.append("SET 5");
     let before = lab.wait_for_equal_logs();
     let (free, taken) = (format!("127.0.0.1:{}", free_port()), lab.address(2).to_string());
-    let device = lab.data_dir(8);
-    fs::create_dir(&device).and_then(|()| symlink("/dev/null", device.join("wal.1"))).unwrap();
+    #[cfg(target_os = "linux")] // /dev/null fails to sync
+    let device = {
+        let directory = lab.data_dir(8);
+        fs::create_dir(&directory).unwrap();
+        std::os::unix::fs::symlink("/dev/null", directory.join("wal.1")).unwrap();
+        directory
+    };
     let (three, five) = (lab.peers(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peers()));
     let (own, other) = (lab.data_dir(1), lab.data_dir(9));
     for (id, peers, listen, directory, parts) in [
@@ -141,6 +154,7 @@ fn a_directory_that_is_not_its_own_and_a_taken_port_are_refused() {
         ("1", &three, &taken, &other, &["cannot listen on", &taken, "--listen"]),
         ("2", &three, &free, &own, &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir"]),
         ("1", &five, &free, &own, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
+        #[cfg(target_os = "linux")]
         ("1", &three, &free, &device, &["/wal.1: cannot sync", "a regular file that supports fsync"]),
     ] {
         let mut command = clean_command(program("node"));
@@ -234,6 +248,7 @@ fn rots_and_is_mended(bytes: usize) {
 
 #[test]
 #[ignore = "long"]
+#[cfg(target_os = "linux")] // ulimit -f
 fn a_snapshot_that_does_not_fit_is_left_out_until_the_log_has_grown_as_much_again() {
     // A file has at most 20 KiB: the second snapshot, of three times the first, is larger. Log files are shorter.
     let (mut lab, strings) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
@@ -260,6 +275,7 @@ fn a_snapshot_that_does_not_fit_is_left_out_until_the_log_has_grown_as_much_agai
 }
 
 #[test]
+#[cfg(target_os = "linux")] // ulimit -f
 fn a_leaders_snapshot_that_does_not_fit_is_thrown_away_until_there_is_room() {
     let mut lab = Lab::start_with(3, &[SMALL_LOG, PATIENT[0], PATIENT[1]]);
     lab.append("before");

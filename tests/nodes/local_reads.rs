@@ -1,5 +1,4 @@
 //! Reads of a node's local copy, with real processes: a node has its data, or says that it is not ready.
-#![cfg(unix)] // SIGKILL
 
 use std::fs;
 use std::process::Output;

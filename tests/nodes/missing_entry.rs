@@ -1,5 +1,4 @@
 //! Real nodes whose log lacks the entry that their file `committed` names.
-#![cfg(unix)] // SIGKILL
 
 use std::fs;
 

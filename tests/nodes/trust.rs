@@ -1,5 +1,4 @@
 //! Which processes a cluster trusts, with real nodes: two with one number, and two lost disks.
-#![cfg(unix)] // SIGKILL
 
 use std::fs;
 use std::process::Stdio;
