@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::played::{client, command, done, nobody, text};
+use crate::common::played::{client, command, nobody, text};
 use crate::common::web::Web;
 use crate::common::{Lab, PATIENCE};
 
@@ -77,12 +77,13 @@ fn every_command_works_if_each_connection_takes_four_seconds() {
 /// One string takes five seconds each way, and the page of three strings longer than the timeout.
 #[test]
 #[ignore = "long"]
+#[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_strings_pass_a_narrow_link() {
     let (lab, string) = (Lab::start(1), "x".repeat(60_000));
     let link = link(&lab, Duration::ZERO, 12_000);
     let lines: String = (0..3).map(|_| format!("{} \"{string}\"\n", lab.append(&string))).collect();
     thread::scope(|scope| {
-        scope.spawn(|| done(&client(&[&link], &["--timeout", "4", "log"]), &lines));
+        scope.spawn(|| crate::common::played::done(&client(&[&link], &["--timeout", "4", "log"]), &lines));
         let output = client(&[&link], &["put", "a", &string]);
         assert!(output.status.success(), "{}", text(&output.stderr));
     });
@@ -91,6 +92,7 @@ fn long_strings_pass_a_narrow_link() {
 /// A quick answer in between must not make the client forget how long a long line takes.
 #[test]
 #[ignore = "long"]
+#[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_lines_between_short_ones_are_not_sent_again_and_again() {
     let (lab, string) = (Lab::start(1), "x".repeat(60_000));
     let (link, before) = (link(&lab, Duration::ZERO, 15_000), lab.append("first").index);

@@ -1,10 +1,8 @@
 //! The arguments of `client play`, and those of `client cluster` that are about the page.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-use crate::common::installed::there_is;
 use crate::common::web::Web;
 use crate::common::{TempDir, free_ports, program};
 
@@ -32,7 +30,11 @@ fn a_page_behind_a_proxy_takes_the_named_host_and_no_other() {
 
 #[test]
 #[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
+#[cfg(unix)] // students' nodes do not run on Windows
 fn a_file_whose_name_looks_like_a_link_is_a_file() {
+    use crate::common::installed::there_is;
+    use std::fs;
+
     if !there_is("python3") {
         return;
     }

@@ -39,8 +39,9 @@ fn what_another_has_written_stays() {
     ] {
         fs::write(&file, text).unwrap();
         for (flag, arguments) in [
-            ("--csv", &["exam", "--csv", &file, "node_B.py"][..]),
-            ("--html", &["columns", "--html", &file, "run_2.log"]),
+            ("--html", &["columns", "--html", &file, "run_2.log"][..]),
+            #[cfg(unix)] // the exam does not run on Windows
+            ("--csv", &["exam", "--csv", &file, "node_B.py"]),
             ("--history", &["bench", "--history", &file]),
             ("--keep", &["scenario", "split-vote", "--keep", &folder]),
         ] {
@@ -49,7 +50,13 @@ fn what_another_has_written_stays() {
         }
     }
     failed(&client(&[], &["columns", "--html", &folder, "run_2.log"]), 2, &["--html: ", " is a folder"]);
-    // Two exams at the same time.
+}
+
+#[test]
+#[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
+fn two_exams_do_not_write_one_table() {
+    let dir = TempDir::new();
+    let file = dir.path().join("grades.csv").display().to_string();
     fs::write(&file, "").unwrap();
     let other = fs::File::open(&file).unwrap();
     other.lock().unwrap();
@@ -57,11 +64,10 @@ fn what_another_has_written_stays() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn an_older_output_is_replaced_when_the_new_one_is_whole() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (log, nothing, page, table) = (path("run.log"), path("nothing"), path("run.html"), path("grades.csv"));
+    let (log, nothing, page) = (path("run.log"), path("nothing"), path("run.html"));
     fs::write(&log, LOG).unwrap();
     fs::write(&nothing, "no line\n").unwrap();
     for old in PAGES.into_iter().chain([""]) {
@@ -75,11 +81,20 @@ fn an_older_output_is_replaced_when_the_new_one_is_whole() {
             assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
         }
     }
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "no other file stays");
+}
+
+#[test]
+#[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
+fn an_older_table_stays_if_nothing_is_judged() {
+    let dir = TempDir::new();
+    let [log, table] = ["run.log", "grades.csv"].map(|name| dir.path().join(name).display().to_string());
+    fs::write(&log, LOG).unwrap();
     // The table of all checks of 4624594. Without python3 nothing is judged.
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
     failed(&client(&[], &["exam", "--csv", &table, &log]), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 4, "no other file stays");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no other file stays");
 }

@@ -125,6 +125,7 @@ impl Browser {
     }
 
     /// From now on the page reaches no server.
+    #[cfg(unix)]
     pub fn go_offline(&self) {
         let nothing = r#"{"offline":true,"latency":0,"downloadThroughput":0,"uploadThroughput":0}"#;
         self.devtools("Network.enable", "{}");

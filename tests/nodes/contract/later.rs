@@ -109,7 +109,8 @@ fn the_commands_of_the_client() {
     expect(1, client(&["verify", "-"]), wrong);
     expect(3, client(&["verify", "-"]), &plain);
 
-    if cfg!(feature = "exam") && there_is("python3") {
+    // The exam does not run on Windows.
+    if cfg!(all(feature = "exam", unix)) && there_is("python3") {
         fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
         let mut exam = client(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
         exam.env("PATH", std::env::var_os("PATH").unwrap_or_default()).current_dir(dir.path());
