@@ -128,7 +128,8 @@ fn a_cluster_without_docker() {
     assert!(String::from_utf8_lossy(&hello.stdout).ends_with(" \"hello\"\n"), "{hello:?}");
 
     cluster.order(&format!("stop {leader}"));
-    cluster.wait_for(&["client", &format!("node_{leader} has exited (signal: 9")]);
+    let killed = if cfg!(windows) { "exit code: 1" } else { "signal: 9" };
+    cluster.wait_for(&["client", &format!("node_{leader} has exited ({killed}")]);
     let during = cluster.ask(&["append", "during the outage"]);
     assert_eq!(during.status.code(), Some(0), "{during:?}");
     let status = cluster.ask(&["status"]);
@@ -148,7 +149,8 @@ fn a_cluster_without_docker() {
     // What has scrolled away.
     let page = cluster.printed.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
     cluster.order("help");
-    cluster.wait_for(&[&format!("export CLUSTER={}", cluster.places.clone())]);
+    let assignment = if cfg!(windows) { "$env:CLUSTER = \"" } else { "export CLUSTER=" };
+    cluster.wait_for(&[&format!("{assignment}{}", cluster.places)]);
     cluster.wait_for(&[&page]);
     cluster.order("dance 1");
     cluster.wait_for(&["invalid command \"dance 1\""]);

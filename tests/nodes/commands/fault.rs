@@ -2,7 +2,7 @@
 
 use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, clean_command, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, program, without_client_path};
 use raft_lab::event::Fact;
 use raft_lab::types::Role;
 
@@ -18,7 +18,7 @@ fn done(lab: &Lab, arguments: &[&str]) -> String {
     let output = client(lab, arguments);
     let (text, wrong) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!((output.status.code(), &*wrong), (Some(0), ""), "{arguments:?}: {text}");
-    text.replace(&program("client"), "client")
+    without_client_path(&text)
 }
 
 /// The standard error of a command that fails.

@@ -34,7 +34,7 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 pub use connection::Connection;
 #[cfg(target_os = "linux")]
 pub use linux::{limited, proc_figure};
-pub use programs::{clean_command, program, temp_variables};
+pub use programs::{clean_command, program, temp_variables, without_client_path};
 #[cfg(unix)]
 pub use unix::{copy_program, send_signal, started_by};
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{clean_command, free_port, program};
+use super::{clean_command, free_port, program, without_client_path};
 
 pub const SESSION: &str = "session 4-00000000000000aa\n";
 
@@ -130,7 +130,7 @@ pub fn failed(output: &Output, code: i32, parts: &[&str]) {
 #[track_caller]
 pub fn gave_up(output: &Output, parts: &[&str]) {
     // A fix has the path of this program.
-    let why = text(&output.stderr).replace(&program("client"), "client");
+    let why = without_client_path(text(&output.stderr));
     // Before that it may have said what it waits for.
     let waits = |line: &&str| {
         let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];

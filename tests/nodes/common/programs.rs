@@ -16,6 +16,15 @@ pub fn program(name: &str) -> String {
     env::var("PROGRAMS").map_or(built.to_owned(), in_folder)
 }
 
+/// Replaces the path of the client in a suggested command with `client`. A path with spaces is quoted for the shell,
+/// which on Windows is PowerShell.
+pub fn without_client_path(text: &str) -> String {
+    let path = program("client");
+    [format!("& '{path}'"), format!("'{path}'"), path]
+        .iter()
+        .fold(text.to_owned(), |text, form| text.replace(form, "client"))
+}
+
 /// A command that inherits only the variables that the system needs. Use it instead of `Command::env_clear`.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
