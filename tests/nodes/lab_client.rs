@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
-use crate::common::installed::there_is;
+use crate::common::installed::{PYTHON, there_is};
 use crate::common::{CALM, Connection, Lab};
 
 /// The calls of Python 3.11 to `http://127.0.0.1:1234`, byte for byte.
@@ -183,10 +183,15 @@ print("all as it should be")
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let ports = (1..=3).map(|node| lab.address(node).port().to_string());
-    let output = Command::new("python3").args(["-c", CLIENT]).args(ports).output();
+    let output = Command::new(PYTHON).args(["-c", CLIENT]).args(ports).output();
     let output = output.unwrap_or_else(|error| panic!("python3: {error}"));
     let said = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(said, "all as it should be\n", "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        said.lines().collect::<Vec<_>>(),
+        ["all as it should be"],
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let strings = strings(&lab);
     let odd = [r#""SET 5""#, r#""""#, r#""a < b & 'c' > \"d\"\n\r\n\t""#, r#""möuse 🐭 ]]>""#];
     assert_eq!(strings[..4], odd);
@@ -223,7 +228,7 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
     let call = MethodCall { method: "request_vote".to_string(), params };
     let odd = MethodCall { method: "f".to_string(), params: vec![text("\0\u{1}\u{b}\u{1f}\u{fffe}\u{ffff}")] };
 
-    let mut python = Command::new("python3");
+    let mut python = Command::new(PYTHON);
     let python = python.args(["-c", ECHO]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut python = python.unwrap_or_else(|error| panic!("python3: {error}"));
     let sent = python.stdin.take().map(|mut stdin| stdin.write_all((call.encode() + "\0" + &odd.encode()).as_bytes()));

@@ -14,7 +14,20 @@ use super::web::member;
 use super::{PATIENCE, TempDir, free_port, temp_variables};
 
 /// The driver ends with its standard input, however the test ends; and the browser with the pipe to its driver.
-const DRIVER: &str = "chromedriver --port=$0 & read -r end; kill $!";
+#[cfg(unix)]
+fn driver_command(port: u16) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", "chromedriver --port=$0 & read -r end; kill $!", &port.to_string()]);
+    command
+}
+
+/// Windows has no `sh`, so [`Browser`] kills the driver when it is dropped.
+#[cfg(windows)]
+fn driver_command(port: u16) -> Command {
+    let mut command = Command::new("chromedriver");
+    command.arg(format!("--port={port}"));
+    command
+}
 
 pub struct Browser {
     driver: Child,
@@ -33,8 +46,8 @@ impl Browser {
             return None;
         }
         let (dir, port) = (TempDir::new(), free_port());
-        let mut command = Command::new("sh");
-        command.args(["-c", DRIVER, &port.to_string()]).envs(temp_variables(dir.path()));
+        let mut command = driver_command(port);
+        command.envs(temp_variables(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut browser = Browser { driver, port, kept: Cell::default(), session: String::new(), dir };
         let deadline = Instant::now() + PATIENCE;
@@ -239,6 +252,8 @@ impl Drop for Browser {
     fn drop(&mut self) {
         let _ = self.exchange("DELETE", &format!("/session/{}", self.session), "");
         drop(self.driver.stdin.take());
+        #[cfg(windows)]
+        let _ = self.driver.kill();
         // Each process of the browser has this pipe, and the last ones write to the directory after the driver has
         // ended.
         let _ = self.driver.stdout.take().map(|mut pipe| io::copy(&mut pipe, &mut io::sink()));
