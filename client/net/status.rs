@@ -237,8 +237,12 @@ mod tests {
                         peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9\n";
 
     /// Says at a free port that it is node 1 of three.
+    ///
+    /// Discovery also asks the ports next to it. macOS and Windows assign free ports in sequence, so those could belong
+    /// to other tests. This port is therefore below the range that the system assigns.
     fn spawn_fake_node_1() -> u16 {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut ports = (10_000 + (std::process::id() % 50) as u16 * 20..12_000).step_by(20);
+        let listener = ports.find_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()).unwrap();
         let port = listener.local_addr().unwrap().port();
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {

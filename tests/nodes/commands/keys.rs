@@ -153,7 +153,7 @@ fn own_copy(status: &'static str, seen: &'static str) -> Played {
 #[test]
 fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     let (follower, other) = (own_copy(STATUS_2, "applied=5 heard=never"), own_copy(STATUS_1, "applied=7 heard=0.012"));
-    let nobody = nobody();
+    let (nobody, another) = (nobody(), nobody());
     let places = [nobody.as_str(), &follower.address, &other.address];
     let output = client(&places, &["get", "a", "--stale"]);
     done(&output, "\"old\"\n\"too\"\n");
@@ -166,8 +166,7 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     assert_eq!(text(&output.stderr), whose);
     let gone = client(&places, &["--timeout=0.5", "get", "a", "--node=3"]);
     gave_up(&gone, &["did not answer within 0.5 s"]);
-    let alone =
-        client(&[places[0], &places[0].replace("127.0.0.1", "127.0.0.2")], &["--timeout=0.5", "keys", "--stale"]);
+    let alone = client(&[places[0], &another], &["--timeout=0.5", "keys", "--stale"]);
     gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: one node is enough"]);
 }
 

@@ -106,7 +106,9 @@ fn node_takes_its_settings_from_flags_and_variables() {
 
     expect(2, node(&[]), "");
     expect(2, node(&["1", "--cluster-size", "10"]), "");
-    let _taken = TcpListener::bind(&address).unwrap_or_else(|error| panic!("{address}: {error}"));
+    // The node listens on all addresses. Only on Linux does that conflict with a listener on one of them.
+    let _taken =
+        TcpListener::bind(address.replace("127.0.0.1", "0.0.0.0")).unwrap_or_else(|error| panic!("{address}: {error}"));
     let mut command = node(&["1", "--peers", &peers]);
     command.current_dir(dir.path());
     expect(1, command, "");
