@@ -379,8 +379,10 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     // A new connection evicts an idle one. On a busy machine, the evicted connection may not be the oldest.
     assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     let is_closed = |stream: &mut TcpStream| {
-        stream.set_read_timeout(Some(Duration::from_millis(1))).unwrap();
-        stream.read_to_end(&mut Vec::new()).is_ok()
+        stream.set_nonblocking(true).unwrap();
+        let has_ended = stream.read_to_end(&mut Vec::new()).is_ok();
+        stream.set_nonblocking(false).unwrap();
+        has_ended
     };
     let open_count = idle.len();
     idle.retain_mut(|stream| !is_closed(stream));

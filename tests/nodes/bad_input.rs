@@ -3,9 +3,9 @@
 
 use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::common::{Connection, Lab, PATIENCE};
+use crate::common::{Connection, Lab, PATIENCE, while_trickling};
 
 /// The tests play node 3.
 const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
@@ -120,15 +120,15 @@ fn lines_that_never_end() {
         for start in ["append \"", "hello node_"] {
             let mut connection = lab.open(1);
             scope.spawn(move || {
-                let short = connection.stream.set_read_timeout(Some(Duration::from_millis(200)));
-                assert!(short.is_ok() && connection.send_bytes(start.as_bytes()).is_ok());
-                let (deadline, mut answer) = (Instant::now() + 2 * PATIENCE, Vec::new());
-                while let Err(error) = connection.reader.read_to_end(&mut answer)
-                    && matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
-                {
-                    assert!(Instant::now() < deadline, "never closed: {start}…");
-                    let _ = connection.send_bytes(b"x");
-                }
+                connection.stream.set_read_timeout(Some(2 * PATIENCE)).unwrap();
+                connection.send_bytes(start.as_bytes()).unwrap();
+                let mut answer = Vec::new();
+                let read = while_trickling(&connection.stream, Duration::from_millis(200), || {
+                    connection.reader.read_to_end(&mut answer)
+                });
+                let is_open =
+                    read.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
+                assert!(!is_open, "never closed: {start}…");
                 assert!(answer.is_empty() || answer.starts_with(b"error "), "{}", String::from_utf8_lossy(&answer));
             });
         }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::common::installed::there_is;
 use crate::common::web::json::Json;
 use crate::common::web::{Web, command, member};
-use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program};
+use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program, while_trickling};
 
 #[test]
 fn the_handouts_requests_with_curl() {
@@ -70,14 +70,11 @@ fn slow_senders_are_shown_so() {
     thread::scope(|scope| {
         scope.spawn(|| assert_eq!(web.raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
         let mut dripping = TcpStream::connect(web.address(1)).unwrap();
-        dripping.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        dripping.set_read_timeout(Some(PATIENCE)).unwrap();
         let mut answer = [0; 12];
         dripping.write_all(b"GET /keys HTTP/1.1\r\nX: ").unwrap();
-        while dripping.read(&mut answer).is_err() {
-            assert!(Instant::now() < deadline, "a byte now and then keeps it for ever");
-            dripping.write_all(b"x").unwrap();
-        }
+        let read = while_trickling(&dripping, Duration::from_millis(100), || (&dripping).read_exact(&mut answer));
+        read.expect("a byte now and then keeps it for ever");
         assert_eq!(&answer[9..], b"408");
     });
 }

@@ -92,12 +92,6 @@ mod tests {
         let mut buffer = [0; 64];
 
         let mut reader = DeadlineReader::new(&stream, None);
-        reader.deadline = Some(Instant::now() + Duration::from_millis(30));
-        client.write_all(b"begun")?;
-        assert_eq!(reader.read(&mut buffer)?, 5);
-        assert!(reader.read(&mut buffer).is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof));
-
-        let mut reader = DeadlineReader::new(&stream, None);
         reader.deadline = None;
         client.write_all(b"one\ntwo")?;
         assert_eq!(reader.read(&mut buffer)?, 7);
@@ -105,6 +99,13 @@ mod tests {
         client.write_all(b"!\n")?;
         assert_eq!(reader.read(&mut buffer)?, 2);
         assert_eq!(reader.deadline, None, "there is no deadline between lines");
+
+        // This comes last, because on Windows a socket must not be used again after a timeout.
+        let mut reader = DeadlineReader::new(&stream, None);
+        reader.deadline = Some(Instant::now() + Duration::from_millis(30));
+        client.write_all(b"begun")?;
+        assert_eq!(reader.read(&mut buffer)?, 5);
+        assert!(reader.read(&mut buffer).is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof));
         Ok(())
     }
 
@@ -125,14 +126,13 @@ mod tests {
         assert_eq!(reader.read(&mut buffer)?, 1);
         assert_eq!(reader.deadline, deadline);
         assert_eq!(stream.read_timeout()?, Some(LINE_TIMEOUT), "each single read has a shorter timeout");
+        client.write_all(b"x\nnext")?;
+        assert_eq!(reader.read(&mut buffer)?, 6);
+        assert!(reader.deadline > deadline, "the next message has its own deadline");
         reader.deadline = Some(Instant::now() + Duration::from_millis(30));
         client.write_all(b"x")?;
         assert_eq!(reader.read(&mut buffer)?, 1);
         assert!(reader.read(&mut buffer).is_err_and(|error| is_transient(&error)));
-        client.write_all(b"x\nnext")?;
-        reader.deadline = deadline;
-        assert_eq!(reader.read(&mut buffer)?, 6);
-        assert!(reader.deadline > deadline, "the next message has its own deadline");
         Ok(())
     }
 }

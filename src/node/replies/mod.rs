@@ -276,7 +276,8 @@ mod tests {
             let Ok(number) = writer.next_request_number() else { return Ok(()) };
             writer.push(number, ok_reply(number));
             writer.write();
-            thread::yield_now();
+            // Outside Linux, the reset may take a moment to arrive.
+            thread::sleep(std::time::Duration::from_millis(1));
         }
         panic!("the writer still accepts requests");
     }

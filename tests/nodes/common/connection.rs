@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
 use std::time::Duration;
 
 use super::PATIENCE;
@@ -41,4 +43,16 @@ impl Connection {
         self.reader.read_line(&mut line)?;
         Ok(line)
     }
+}
+
+/// Runs `read` while another thread sends one byte in each `interval`. A loop of short reads would not do: on Windows a
+/// socket must not be used again after a timeout.
+pub fn while_trickling<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_reading, done) = channel::<()>();
+        scope.spawn(move || {
+            while done.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok() {}
+        });
+        read()
+    })
 }

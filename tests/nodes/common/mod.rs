@@ -31,7 +31,7 @@ use raft_lab::event::mark::Mark;
 use raft_lab::types::{EntryId, Role};
 use raft_lab::wire::client::{Answer, NodeStatus};
 
-pub use connection::Connection;
+pub use connection::{Connection, while_trickling};
 #[cfg(target_os = "linux")]
 pub use linux::{limited, proc_figure};
 pub use programs::{clean_command, program, temp_variables, without_client_path};
