@@ -262,6 +262,9 @@ impl Service for Echo {
     }
 }
 
+/// Both ends of each connection are in this process, which by default may open only 256 files on macOS.
+const SLOTS: usize = if cfg!(target_os = "macos") { 8 } else { MAX_CONNECTIONS };
+
 struct Server {
     address: std::net::SocketAddr,
     /// The server's pool of connection slots. Each open connection holds one.
@@ -270,7 +273,7 @@ struct Server {
 
 fn server() -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, slots) = (listener.local_addr().unwrap(), Slots::new(MAX_CONNECTIONS));
+    let (address, slots) = (listener.local_addr().unwrap(), Slots::new(SLOTS));
     let shared = slots.clone();
     thread::spawn(move || serve(&listener, &Arc::new(Echo(Arc::default())), &shared));
     Server { address, slots }
@@ -372,10 +375,10 @@ fn wait_until(condition: impl Fn() -> bool) {
 fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     let server = server();
     let head = "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n";
-    let mut idle: Vec<_> = (0..MAX_CONNECTIONS).map(|_| connect(&server, head)).collect();
+    let mut idle: Vec<_> = (0..SLOTS).map(|_| connect(&server, head)).collect();
     // A connection that has received a response holds a slot.
     idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0; 12]).unwrap());
-    assert_eq!(server.slots.taken(), MAX_CONNECTIONS);
+    assert_eq!(server.slots.taken(), SLOTS);
     // A new connection evicts an idle one. On a busy machine, the evicted connection may not be the oldest.
     assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     let is_closed = |stream: &mut TcpStream| {
@@ -387,7 +390,7 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     let open_count = idle.len();
     idle.retain_mut(|stream| !is_closed(stream));
     assert_eq!(idle.len(), open_count - 1);
-    wait_until(|| server.slots.taken() == MAX_CONNECTIONS - 1);
+    wait_until(|| server.slots.taken() == SLOTS - 1);
     // A connection in the middle of a request is not evicted.
     idle.push(TcpStream::connect(server.address).unwrap());
     for stream in &mut idle {
@@ -411,8 +414,8 @@ fn a_streaming_connection_is_not_evicted() {
     let mut stream = connect(&server, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
     wait_until(|| server.slots.taken() == 1);
     read_until(&mut stream, "\r\n\r\nbegun ");
-    let _idle: Vec<_> = (0..MAX_CONNECTIONS + 10).map(|_| TcpStream::connect(server.address).unwrap()).collect();
-    wait_until(|| server.slots.taken() == MAX_CONNECTIONS);
+    let _idle: Vec<_> = (0..SLOTS + 10).map(|_| TcpStream::connect(server.address).unwrap()).collect();
+    wait_until(|| server.slots.taken() == SLOTS);
     assert_eq!(statuses(&send_request(&server, "GET /end HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
     assert_eq!(read_to_end(stream), "ended");
 }
@@ -420,7 +423,7 @@ fn a_streaming_connection_is_not_evicted() {
 /// Opens one connection per request, like ApacheBench or a student's web page. The clients outnumber the slots.
 #[test]
 fn short_lived_connections_are_never_rejected() {
-    const CLIENTS: usize = MAX_CONNECTIONS + 40;
+    const CLIENTS: usize = SLOTS + 40;
     let server = server();
     thread::scope(|threads| {
         for _ in 0..CLIENTS {

@@ -138,7 +138,10 @@ fn what_a_released_version_stored_opens_whole() {
     }
     let all: Vec<PathBuf> = folders(&released()).iter().flat_map(|version| folders(version)).collect();
     assert!(all.len() >= 6, "{all:?}");
-    thread::scope(|scope| all.iter().for_each(|folder| drop(scope.spawn(|| opens_whole(folder)))));
+    // A cluster takes about 11 files, and macOS by default allows 256 for all tests together.
+    for some in all.chunks(6) {
+        thread::scope(|scope| some.iter().for_each(|folder| drop(scope.spawn(|| opens_whole(folder)))));
+    }
 }
 
 /// A node remembers the disks of the others, also those that it met with an earlier version.

@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub fn say(text: &str) -> Reply {
 pub struct Played {
     pub address: String,
     heard: Arc<Mutex<Vec<String>>>,
+    is_dropped: Arc<AtomicBool>,
 }
 
 impl Played {
@@ -34,14 +36,15 @@ impl Played {
         let address = listener.local_addr().unwrap().to_string();
         let heard = Arc::new(Mutex::new(Vec::new()));
         let script = Arc::new(Mutex::new(script));
-        let noted = heard.clone();
+        let is_dropped = Arc::new(AtomicBool::new(false));
+        let (noted, must_end) = (heard.clone(), is_dropped.clone());
         thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
+            for stream in listener.incoming().take_while(|_| !must_end.load(Ordering::SeqCst)).flatten() {
                 let (noted, script) = (noted.clone(), script.clone());
                 thread::spawn(move || answer(&stream, &noted, &mut |line| (script.lock().unwrap())(line)));
             }
         });
-        Played { address, heard }
+        Played { address, heard, is_dropped }
     }
 
     /// The same, with this answer to each question for its status.
@@ -56,6 +59,15 @@ impl Played {
 
     pub fn appends(&self) -> Vec<String> {
         self.heard().into_iter().filter(|line| line.starts_with("append")).collect()
+    }
+}
+
+/// Closes the listener. The tests have about a hundred, and macOS by default allows 256 open files.
+impl Drop for Played {
+    fn drop(&mut self) {
+        self.is_dropped.store(true, Ordering::SeqCst);
+        // This wakes the thread that accepts connections.
+        let _ = TcpStream::connect(&self.address);
     }
 }
 
