@@ -3,9 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{CALM, Lab};
-#[cfg(unix)]
-use crate::common::{copy_program, started_by};
+use crate::common::{CALM, Lab, copy_program, started_by};
 
 /// Orders a fault and expects `ok fault`.
 #[track_caller]
@@ -202,12 +200,11 @@ fn a_pause_is_as_if_stopped() {
     lab.judge();
 }
 
-/// The process stays. On Linux it needs no program file: a new build may have replaced it.
+/// On Unix the process stays. On Linux it needs no program file: a new build may have replaced it.
 #[test]
-#[cfg(unix)] // `crash --for` needs exec
 fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     let mut lab = Lab::prepare(3, &[]);
-    let file = lab.data_dir(1).with_file_name("program");
+    let file = lab.data_dir(1).with_file_name("program").with_extension(std::env::consts::EXE_EXTENSION);
     copy_program("node", &file);
     for node in 1..=3 {
         let command = started_by(&file.display().to_string(), &[], &lab.command(node));
@@ -240,6 +237,7 @@ fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     lab.wait_until("it is back", || lab.status(leader));
     order(&lab, leader, "crash --for 60s");
     lab.wait_until("the port is closed", || lab.connect(leader).is_err().then_some(()));
-    assert_eq!(lab.stop(leader).code(), Some(0));
+    // On Windows this is the code of the first process. `stop` also waits until the last one has closed its output.
+    assert_eq!(lab.stop(leader).code(), Some(if cfg!(windows) { 137 } else { 0 }));
     lab.judge();
 }

@@ -1,5 +1,4 @@
 //! Slow is not dead, with real nodes: a slow link, a reader of the log that stalls, a process that was stopped.
-#![cfg(unix)] // kill -STOP
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -120,9 +119,12 @@ fn a_reader_that_stalls_and_processes_that_were_stopped_end_no_node() -> io::Res
     assert_eq!((1..=3).map(|node| lab.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
     // A stopped process learns nothing about its reader.
-    (1..=3).for_each(|node| lab.pause(node));
-    thread::sleep(Duration::from_millis(1500));
-    lab.resume_all(&[1, 2, 3]);
+    #[cfg(unix)] // SIGSTOP
+    {
+        (1..=3).for_each(|node| lab.pause(node));
+        thread::sleep(Duration::from_millis(1500));
+        lab.resume_all(&[1, 2, 3]);
+    }
     lab.append("after the stop");
     (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
 

@@ -34,9 +34,9 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 pub use connection::{Connection, while_trickling};
 #[cfg(target_os = "linux")]
 pub use linux::{limited, proc_figure};
-pub use programs::{clean_command, program, temp_variables, without_client_path};
+pub use programs::{clean_command, copy_program, program, started_by, temp_variables, without_client_path};
 #[cfg(unix)]
-pub use unix::{copy_program, send_signal, started_by};
+pub use unix::send_signal;
 
 /// How long anything may take before a test calls it broken. A machine that builds and tests many things at once is
 /// slow.
@@ -238,6 +238,8 @@ impl Lab {
         if let Some(mut process) = self.nodes[node - 1].process.take() {
             let _ = process.child.kill();
             let _ = process.child.wait();
+            // After `crash --for` on Windows the node is another process, which ends with its standard input.
+            drop(process.stdin);
             process.readers.into_iter().for_each(|reader| drop(reader.join()));
         }
         self.nodes[node - 1].paused.store(false, Ordering::Relaxed);

@@ -3,7 +3,7 @@
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// On Windows a process cannot open a socket without the first variable, or find the temporary directory without the
 /// others.
@@ -35,4 +35,23 @@ pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
 /// The variables that make `path` a child's temporary directory, on Unix and on Windows.
 pub fn temp_variables(path: &Path) -> [(&str, &Path); 2] {
     [("TMPDIR", path), ("TMP", path)]
+}
+
+/// Copies a program to run the copy. On Unix another process does it: no file that is open for writing can be run, and
+/// what another test starts at this moment would inherit it from here.
+pub fn copy_program(name: &str, to: &Path) {
+    let is_copied = match cfg!(unix) {
+        true => Command::new("cp").arg(program(name)).arg(to).status().is_ok_and(|status| status.success()),
+        false => std::fs::copy(program(name), to).is_ok(),
+    };
+    assert!(is_copied, "cannot copy {name} to {}", to.display());
+}
+
+/// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
+pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
+    let mut other = clean_command(program);
+    other.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
+    other.args(words).args(command.get_args());
+    other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    other
 }

@@ -1,26 +1,9 @@
-//! Helpers that need signals or the standard programs of Unix.
+//! Helpers that need the signals of Unix.
 
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::Ordering;
 
-use super::{Lab, clean_command, program};
-
-/// Copies a program to run the copy. Another process does it: no file that is open for writing can be run, and what
-/// another test starts at this moment would inherit it from here.
-pub fn copy_program(name: &str, to: &Path) {
-    let copied = Command::new("cp").arg(program(name)).arg(to).status();
-    assert!(copied.is_ok_and(|status| status.success()), "cannot copy {name} to {}", to.display());
-}
-
-/// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
-pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
-    let mut other = clean_command(program);
-    other.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
-    other.args(words).args(command.get_args());
-    other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    other
-}
+use super::Lab;
 
 /// Sends a signal, like `STOP`, to processes. A negative number is a process group. The shell's `kill` takes the same
 /// arguments on every system.
