@@ -48,7 +48,7 @@ fn what_cannot_be_shown_is_said_with_the_fix() {
     failed(&columns(&[&log, "--html", &page]), 1, &too_many);
     assert!(fs::read(&page).is_err(), "nothing is written");
     let written = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
-    done(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &written);
+    done_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &written);
 
     failed(&columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]), 1, &["cannot write ", "page.html: "]);
 }

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, clean_command, played, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, played, program, with_plain_paths, without_client_path};
 
 /// Names and numbers stay: programs use them.
 const SCENARIOS: [&str; 19] = [
@@ -103,7 +103,7 @@ fn a_story_of_ones_own_is_played() {
     let played = client(&["scenario", &file], b"");
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(1), "{shown}");
-    let verdict = shown.lines().last().unwrap();
+    let verdict = with_plain_paths(shown.lines().last().unwrap());
     let why = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": found a matching line: ");
     assert!(verdict.starts_with(&why) && verdict.contains("APPEND     2@1 \"hello\" from client #"), "{verdict}");
 
@@ -129,7 +129,7 @@ fn it_plays_on_a_cluster_that_runs() {
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(0), "{shown}\n{}", lab.story());
     assert!(shown.contains("\n2 of 2 scenarios have passed\n"), "{shown}");
-    assert!(shown.lines().nth(1).unwrap().contains("client heal"), "{shown}");
+    assert!(without_client_path(shown.lines().nth(1).unwrap()).contains("client heal"), "{shown}");
     // The story's term 2 is the cluster's last one.
     let term = lab.newest_term();
     for real in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {

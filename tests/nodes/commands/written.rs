@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::common::TempDir;
-use crate::common::played::{client, done, failed, nobody};
+use crate::common::played::{client, done_with_path, failed, nobody};
 
 const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
 /// How the pages of cbf6e5b and 4624594 begin.
@@ -76,7 +76,7 @@ fn an_older_output_is_replaced_when_the_new_one_is_whole() {
         assert_eq!(fs::read_to_string(&page).unwrap(), old, "nothing was written");
         for _ in 0..2 {
             let said = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
-            done(&client(&[], &["columns", &log, "--html", &page]), &said);
+            done_with_path(&client(&[], &["columns", &log, "--html", &page]), &said);
             let new = fs::read_to_string(&page).unwrap();
             assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
         }

@@ -34,7 +34,9 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 pub use connection::{Connection, while_trickling};
 #[cfg(target_os = "linux")]
 pub use linux::{limited, proc_figure};
-pub use programs::{clean_command, copy_program, program, started_by, temp_variables, without_client_path};
+pub use programs::{
+    clean_command, copy_program, program, started_by, temp_variables, with_plain_paths, without_client_path,
+};
 #[cfg(unix)]
 pub use unix::send_signal;
 

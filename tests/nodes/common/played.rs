@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{clean_command, free_port, program, without_client_path};
+use super::{clean_command, free_port, program, with_plain_paths, without_client_path};
 
 pub const SESSION: &str = "session 4-00000000000000aa\n";
 
@@ -129,6 +129,12 @@ pub fn done(output: &Output, printed: &str) {
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), printed), "{}", text(&output.stderr));
 }
 
+/// [`done`] for an output that contains a path.
+#[track_caller]
+pub fn done_with_path(output: &Output, printed: &str) {
+    done(&Output { stdout: with_plain_paths(text(&output.stdout)).into(), ..output.clone() }, printed);
+}
+
 /// It failed with this code and one line with these parts. A `help:` line follows if, and only if, a part has it.
 #[track_caller]
 pub fn failed(output: &Output, code: i32, parts: &[&str]) {
@@ -159,7 +165,7 @@ pub fn gave_up(output: &Output, parts: &[&str]) {
 
 #[track_caller]
 fn failed_with(output: &Output, code: i32, parts: &[&str]) {
-    let why = text(&output.stderr);
+    let why = without_client_path(text(&output.stderr));
     assert_eq!(output.status.code(), Some(code), "{why}");
     for part in parts {
         assert!(why.contains(part), "{part:?} is not in {why}");

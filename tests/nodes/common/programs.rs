@@ -25,6 +25,11 @@ pub fn without_client_path(text: &str) -> String {
         .fold(text.to_owned(), |text, form| text.replace(form, "client"))
 }
 
+/// Undoes the escaping of backslashes in the programs' output, so that it can be compared with a Windows path.
+pub fn with_plain_paths(text: &str) -> String {
+    text.replace(r"\\", r"\")
+}
+
 /// A command that inherits only the variables that the system needs. Use it instead of `Command::env_clear`.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);

@@ -12,7 +12,7 @@ use super::programs::{client, expect, first_line, node, run, text};
 use super::{NODE_VERSION, assert_form, has_form};
 use crate::common::installed::there_is;
 use crate::common::web::Web;
-use crate::common::{CALM, Lab, TempDir, free_port};
+use crate::common::{CALM, Lab, TempDir, free_port, with_plain_paths};
 
 /// The line without its mark ` #12abcd`, and the mark's number.
 fn unmarked(line: &str) -> Option<(&str, u64)> {
@@ -65,7 +65,7 @@ fn the_number_of_the_format() {
     let mut started = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(started.stdout.take().unwrap()).lines().map_while(Result::ok);
     let upgraded = format!(" DISK       {data}: an earlier version wrote it; it has today's format now #");
-    assert!(lines.any(|line| line.contains(&upgraded)), "{upgraded}");
+    assert!(lines.any(|line| with_plain_paths(&line).contains(&upgraded)), "{upgraded}");
     started.kill().and_then(|()| started.wait()).unwrap();
 
     let mark = dir.path().join("format");

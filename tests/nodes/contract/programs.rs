@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::lines::assert_event;
 use super::{NODE_VERSION, assert_form, assert_members, has_form};
-use crate::common::{CALM, Lab, TempDir, clean_command, free_port, program};
+use crate::common::{CALM, Lab, TempDir, clean_command, free_port, program, with_plain_paths};
 
 pub fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
@@ -204,7 +204,7 @@ fn client_measures_breaks_and_judges() {
     let file = dir.path().join("run.log").display().to_string();
     let log: Vec<String> = (1..=3).flat_map(|node| lab.lines(node)).map(|line| line + "\n").collect();
     fs::write(&file, log.concat()).unwrap_or_else(|error| panic!("{error}"));
-    let last = |out: String| out.lines().next_back().unwrap_or_default().to_string();
+    let last = |out: String| with_plain_paths(out.lines().next_back().unwrap_or_default());
     assert_form(&last(expect(0, client(&["verify", &file]), "")), &format!("{file}: PASS: *"));
     let holes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
     assert!(last(expect(3, client(&["verify", "-"]), &holes)).contains(": INCOMPLETE: "));
