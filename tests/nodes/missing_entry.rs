@@ -164,7 +164,7 @@ fn deleting_the_file_gives_up_the_entry() {
     damage(&lab, 1, Damage::CutLastLine);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     assert!(is_waiting(&lab, 1));
-    let output = played::client(&[&lab.peers()], &["--timeout", "2", "append", "x"]);
+    let output = played::client(&[&lab.peers()], &["--timeout", played::REFUSAL_TIMEOUT, "append", "x"]);
     played::gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
     lab.kill(1);
     fs::remove_file(lab.data_dir(1).join("committed")).unwrap();

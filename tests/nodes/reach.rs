@@ -133,7 +133,7 @@ fn a_session_that_expires_after_the_string_was_sent_is_shown_honestly() {
 
 #[test]
 fn giving_up_says_whether_the_string_may_still_be_committed() {
-    let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", "0.5", "append", "x", "y"]);
+    let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"]);
     let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     gave_up(&output, &parts);
     // It steps down with its refusal. Otherwise a retry could be in flight at the timeout, and may still be committed.
@@ -263,8 +263,8 @@ fn the_log_of_one_node_is_asked_of_that_node() {
     let whose =
         "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n";
     assert_eq!(text(&output.stderr), whose);
-    let gone = client(&[&nobody(), &node.address], &["--timeout", "0.3", "log", "--node", "1"]);
-    gave_up(&gone, &["did not answer within 0.3 s", "connection refused"]);
+    let gone = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
+    gave_up(&gone, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
 }
 
 #[test]

@@ -246,7 +246,7 @@ fn a_client_that_waits_names_the_stopped_nodes() {
 fn a_node_has_the_name_that_it_gives_itself() {
     let (second, dead) = (Played::new(|_| say(&STATUS_2.replace("leader=node_1", "leader=none"))), nobody());
     let places = [second.address.as_str(), &dead];
-    let output = client(&places, &["--timeout", "1", "append", "x"]);
+    let output = client(&places, &["--timeout", REFUSAL_TIMEOUT, "append", "x"]);
     gave_up(&output, &[&format!("node_2 at {}", second.address), &format!("  {dead}: connection refused")]);
     assert!(!text(&output.stderr).contains("node_1"), "{output:?}");
     let rows = client(&places, &["status"]);

@@ -166,8 +166,11 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     assert_eq!(text(&output.stderr), whose);
     let gone = client(&places, &["--timeout=0.5", "get", "a", "--node=3"]);
     gave_up(&gone, &["did not answer within 0.5 s"]);
-    let alone = client(&[places[0], &another], &["--timeout=0.5", "keys", "--stale"]);
-    gave_up(&alone, &["no node answered within 0.5 s", "connection refused", "help: one node is enough"]);
+    let alone = client(&[places[0], &another], &["--timeout", REFUSAL_TIMEOUT, "keys", "--stale"]);
+    gave_up(
+        &alone,
+        &[&format!("no node answered within {REFUSAL_TIMEOUT} s"), "connection refused", "help: one node is enough"],
+    );
 }
 
 #[test]

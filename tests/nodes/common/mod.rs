@@ -103,7 +103,9 @@ pub fn free_ports(count: usize) -> u16 {
         let number = COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
         let first = 12_000 + (number % 18_000) as u16;
         // A listener could live on for a moment, in a process that another test starts.
-        if (first..first + count as u16).all(|port| TcpStream::connect(("127.0.0.1", port)).is_err()) {
+        // A listener on loopback accepts at once, but Windows takes 2 s to refuse.
+        let connect = |port| TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), Duration::from_millis(50));
+        if (first..first + count as u16).all(|port| connect(port).is_err()) {
             return first;
         }
     }

@@ -12,6 +12,10 @@ use super::{clean_command, free_port, program, with_plain_paths, without_client_
 
 pub const SESSION: &str = "session 4-00000000000000aa\n";
 
+/// The `--timeout` of a test that expects the client to notice a closed port. Windows refuses a connection only after
+/// 2 s.
+pub const REFUSAL_TIMEOUT: &str = "3.5";
+
 pub enum Reply {
     Say(String),
     Hang,
