@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader};
+use std::path::Path;
 
 use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 
@@ -20,11 +21,10 @@ pub fn read(names: &[String]) -> Result<Logs, Failure> {
             reader.read("(stdin)", io::stdin().lock())
         } else {
             let read_error = |err| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&err)));
-            let file = File::open(name).map_err(read_error)?;
-            if file.metadata().map_err(read_error)?.is_dir() {
+            if Path::new(name).is_dir() {
                 return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
             }
-            reader.read(name, BufReader::new(file))
+            reader.read(name, BufReader::new(File::open(name).map_err(read_error)?))
         };
         read.map_err(to_failure)?;
     }
