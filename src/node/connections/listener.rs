@@ -47,6 +47,10 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
                 continue;
             }
         };
+        // On Windows, the successor of a crashed node could inherit an accepted socket, and would keep it open. A clone
+        // is never inherited.
+        #[cfg(windows)]
+        let Ok(stream) = stream.try_clone().inspect(|_| drop(stream)) else { continue };
         node.pause_gate.wait_if_paused();
         conn_id += 1;
         let conn =
