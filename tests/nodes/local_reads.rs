@@ -86,11 +86,11 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
         assert!(response.error().starts_with(&format!("node_1 is not ready: {why}; ")), "{}", response.error());
     }
     for whom in [&["--stale"][..], &["--node", "1"]] {
-        let output = client(&lab, &[&["--timeout", "2", "log"], whom].concat());
-        played::gave_up(&output, &[&format!(": not ready: {unknown}\n")]);
-        // The client starts over after each "not ready", so it never sees the refusals, which take 2 s on Windows.
-        #[cfg(unix)]
-        played::gave_up(&output, &["If node_2 and node_3 are stopped, type `start 2` in"]);
+        let output = client(&lab, &[&["--timeout", played::REFUSAL_TIMEOUT, "log"], whom].concat());
+        played::gave_up(
+            &output,
+            &[&format!(": not ready: {unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
+        );
         assert_eq!(played::text(&output.stdout), "");
     }
     lab.start_node(2);

@@ -183,7 +183,12 @@ impl<C> Endpoints<C> {
 
     /// Records the result of a probe. Returns the index of its endpoint, or `None` if the probe is outdated.
     pub(super) fn record(&mut self, now: Duration, probe: &Probe, reply: Result<Probed<C>, NoAnswer>) -> Option<usize> {
-        let endpoint = self.all.get_mut(probe.endpoint).filter(|endpoint| probe.id > endpoint.outdated_up_to)?;
+        let endpoint = self.all.get_mut(probe.endpoint)?;
+        if probe.id <= endpoint.outdated_up_to {
+            // Windows takes 2 s to refuse a connection, so every probe may be outdated. Keep the error for the user.
+            endpoint.problem = endpoint.problem.take().or(reply.err());
+            return None;
+        }
         endpoint.probe.take_if(|newest| *newest == probe.id);
         (endpoint.outdated_up_to, endpoint.latency) = (probe.id, now.saturating_sub(probe.started_at));
         match reply {
