@@ -2,12 +2,12 @@
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 
 use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::thread;
 
 use crate::common::played::{client, command, done, gave_up, text};
 use crate::common::web::Web;
-use crate::common::{Lab, TempDir, started_by};
+use crate::common::{Lab, TempDir, preload, started_by};
 
 /// No election, although a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
@@ -23,10 +23,7 @@ impl SlowLab {
     pub fn start() -> SlowLab {
         let folder = TempDir::new();
         let library = folder.path().join("preload.so");
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/slow_disk/preload.rs");
-        let built =
-            Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", source, "-o"]).arg(&library).status();
-        assert!(built.is_ok_and(|status| status.success()), "rustc cannot build {source}");
+        preload("slow_disk", &library);
         let mut lab = Lab::prepare(3, &TIMERS);
         for node in 1..=3 {
             // The node of this build: that of `PROGRAMS` may be linked statically.

@@ -1,5 +1,6 @@
 //! Helpers that limit and measure the resources of a node, which the tests do only on Linux.
 
+use std::path::Path;
 use std::process::Command;
 
 use super::{Lab, lock, program, started_by};
@@ -8,6 +9,14 @@ use super::{Lab, lock, program, started_by};
 pub fn limited(command: &Command, limit: &str) -> Command {
     let line = format!("{limit}; exec {} \"$@\"", program("node"));
     started_by("sh", &["-c", &line, "node"], command)
+}
+
+/// Builds `tests/nodes/FOLDER/preload.rs` as a library for `LD_PRELOAD`.
+pub fn preload(folder: &str, library: &Path) {
+    let source = format!("{}/tests/nodes/{folder}/preload.rs", env!("CARGO_MANIFEST_DIR"));
+    let built =
+        Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(library).status();
+    assert!(built.is_ok_and(|status| status.success()), "rustc cannot build {source}");
 }
 
 /// A number from `/proc/PID/status`: `VmRSS` and `VmHWM` in KiB, `Threads`.

@@ -33,7 +33,7 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 
 pub use connection::{Connection, while_trickling};
 #[cfg(target_os = "linux")]
-pub use linux::{limited, proc_figure};
+pub use linux::{limited, preload, proc_figure};
 pub use programs::{
     clean_command, copy_program, program, started_by, temp_variables, with_plain_paths, without_client_path,
 };

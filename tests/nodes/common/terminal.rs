@@ -54,10 +54,15 @@ impl Terminal {
         self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
+    /// Everything that the program has written, with its escape codes.
+    pub fn raw(&self) -> String {
+        String::from_utf8_lossy(&self.written.lock().unwrap()).into_owned()
+    }
+
     /// What the terminal shows, and what has scrolled away. Fails the test at a control code that does more than move
     /// the cursor or erase: such a code could outlive the program.
     pub fn rows(&self) -> Vec<String> {
-        let written = String::from_utf8_lossy(&self.written.lock().unwrap()).into_owned();
+        let written = self.raw();
         let (mut rows, mut row, mut saved) = (vec![String::new()], 0, 0);
         let mut rest = written.chars();
         while let Some(letter) = rest.next() {

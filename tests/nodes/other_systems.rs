@@ -1,0 +1,203 @@
+//! Runs the programs on Linux with the documented behaviour of Windows and macOS, which `other_systems/preload.rs`
+//! imitates. This shows what the programs do then. It does not show that those systems behave so.
+#![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::common::installed::there_is;
+use crate::common::terminal::Terminal;
+use crate::common::{CALM, Lab, PATIENCE, TempDir, clean_command, free_ports, preload, started_by};
+
+/// An imitated system.
+struct System {
+    /// The behaviours to imitate, separated by commas.
+    behaviours: &'static str,
+    dir: TempDir,
+}
+
+impl System {
+    fn new(behaviours: &'static str) -> System {
+        let dir = TempDir::new();
+        preload("other_systems", &dir.path().join("preload.so"));
+        System { behaviours, dir }
+    }
+
+    fn apply(&self, mut command: Command) -> Command {
+        command.env("LD_PRELOAD", self.dir.path().join("preload.so")).env("IMITATE", self.behaviours);
+        if self.behaviours.contains("windows") {
+            command.env("RAFT_LAB_WINDOWS_SOCKETS", "1");
+        }
+        command
+    }
+
+    /// These functions use the programs of this build, because those of `PROGRAMS` may be linked statically.
+    fn client(&self) -> Command {
+        self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
+    }
+
+    fn lab(&self) -> Lab {
+        let mut lab = Lab::prepare(3, &CALM);
+        for node in 1..=3 {
+            lab.start_as(node, self.apply(started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(node))));
+        }
+        lab.elect();
+        lab
+    }
+
+    /// Runs a client command that must succeed, and returns its output.
+    fn run(&self, lab: &Lab, arguments: &[&str]) -> String {
+        let output = self.client().env("CLUSTER", lab.peers()).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}\n{}", lab.story());
+        String::from_utf8(output.stdout).unwrap()
+    }
+}
+
+/// A running `client cluster` of one node, whose output goes to a file.
+struct Cluster(Child, TempDir);
+
+impl Cluster {
+    fn start(mut client: Command) -> Cluster {
+        let (dir, port) = (TempDir::new(), free_ports(2));
+        client.args(["cluster", "1", &format!("--base-port={port}"), &format!("--http-base={}", port + 1)]);
+        client.stdin(Stdio::piped()).stdout(File::create(dir.path().join("output")).unwrap());
+        Cluster(client.spawn().unwrap(), dir)
+    }
+
+    fn type_line(&mut self, line: &str) {
+        writeln!(self.0.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    /// Waits for a line with this text, and returns it.
+    fn wait_for(&self, text: &str) -> String {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let output = fs::read_to_string(self.1.path().join("output")).unwrap();
+            if let Some(line) = output.split_inclusive('\n').find(|line| line.contains(text) && line.ends_with('\n')) {
+                return line.trim_end().to_string();
+            }
+            assert!(Instant::now() < deadline, "no {text:?} in\n{output}");
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Windows cannot open a socket without `SystemRoot`.
+#[test]
+fn the_nodes_of_client_cluster_inherit_all_variables_except_their_settings() {
+    let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
+    client.env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
+    let cluster = Cluster::start(client);
+    cluster.wait_for("START      node_1 of 1");
+    let line = cluster.wait_for("node_1 runs at");
+    let environment = fs::read_to_string(format!("/proc/{}/environ", line.rsplit(' ').next().unwrap()));
+    assert_eq!(environment.unwrap(), "SystemRoot=C:\\Windows\0");
+}
+
+#[test]
+fn on_windows_client_cluster_continues_after_its_last_node_is_stopped() {
+    let windows = System::new("windows");
+    let mut cluster = Cluster::start(windows.client());
+    cluster.wait_for("START");
+    cluster.type_line("stop 1");
+    cluster.wait_for("node_1 has exited (exit status: 1)");
+    cluster.type_line("start 1");
+    cluster.wait_for("node_1 restarted");
+}
+
+#[test]
+fn on_windows_a_stopped_node_is_reported_as_refusing() {
+    let windows = System::new("windows,slow-refusal");
+    let mut lab = windows.lab();
+    lab.kill(3);
+    assert!(windows.run(&lab, &["status"]).contains("connection refused"));
+    let offline = lab.wait_until("node_3 is offline", || lab.lines_with(1, "node_3 offline").pop());
+    assert!(offline.contains("refused"), "{offline}");
+}
+
+/// The client searches for another node after each "not ready", long before a refusal arrives.
+#[test]
+fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {
+    let windows = System::new("windows,slow-refusal");
+    let mut lab = Lab::prepare(3, &CALM);
+    lab.start_node(1);
+    let output = windows.client().env("CLUSTER", lab.peers()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
+}
+
+#[test]
+fn on_windows_a_frozen_peer_is_reported_as_lost() {
+    let windows = System::new("windows");
+    let lab = windows.lab();
+    let leader = lab.wait_for_leader();
+    let frozen = lab.others(leader)[0];
+    lab.pause(frozen);
+    lab.wait_for_lines(leader, &format!("node_{frozen} lost: no answer"), 1);
+    lab.resume_all(&[frozen]);
+    lab.append("after the pause");
+    lab.wait_for_equal_logs();
+}
+
+#[test]
+fn on_windows_no_socket_is_used_after_a_timeout() {
+    let windows = System::new("windows");
+    let lab = windows.lab();
+    // The client waits for a reply, which takes longer than its poll interval.
+    let leader = lab.wait_for_leader();
+    for node in lab.others(leader) {
+        lab.fault(leader, &format!("delay {node} 200ms")).unwrap();
+    }
+    windows.run(&lab, &["append", "slow"]);
+    windows.run(&lab, &["heal"]);
+
+    // The node writes more than the socket holds, and the client starts to read late.
+    let long = "x".repeat(60_000);
+    lab.append(&long);
+    let mut connection = lab.open(lab.wait_for_leader());
+    connection.send(&"log\n".repeat(200)).unwrap();
+    thread::sleep(Duration::from_millis(1500));
+    let mut copies = 0;
+    while copies < 200 {
+        let line = connection.line().unwrap();
+        assert!(!line.is_empty(), "closed after {copies} replies\n{}", lab.story());
+        copies += usize::from(line.contains(&long));
+    }
+}
+
+#[test]
+fn on_macos_a_failed_socket_option_does_not_hide_the_reply() {
+    let macos = System::new("macos");
+    let lab = macos.lab();
+    assert!(macos.run(&lab, &["append", "hello"]).ends_with("\"hello\"\n"));
+}
+
+/// The classic Windows console sets neither variable, and prints escape codes as text.
+#[test]
+fn escape_codes_need_term_or_wt_session() {
+    if !there_is("python3") {
+        return;
+    }
+    for (variable, has_codes) in [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)] {
+        let (setup, port) =
+            (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
+        let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
+        let mut cluster = Terminal::after(&setup, &["cluster", "1", &ports[0], &ports[1]]);
+        let deadline = Instant::now() + PATIENCE;
+        while !cluster.raw().contains("START") {
+            assert!(Instant::now() < deadline, "{}", cluster.raw());
+            thread::sleep(Duration::from_millis(20));
+        }
+        cluster.types("quit\n");
+        assert_eq!(cluster.raw().contains('\x1b'), has_codes, "{variable}: {:?}", cluster.raw());
+    }
+}

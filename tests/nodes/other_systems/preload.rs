@@ -1,0 +1,106 @@
+//! A library for `LD_PRELOAD` that imitates the system in `$IMITATE` on Linux. `other_systems.rs` compiles it with
+//! `rustc`, since Cargo.toml forbids unsafe code.
+
+use std::ffi::{c_char, c_void};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use std::{env, io, thread};
+
+const EAGAIN: i32 = 11;
+const EINVAL: i32 = 22;
+const F_GETFL: i32 = 3;
+const O_NONBLOCK: i32 = 0o4000;
+const POLLOUT: i16 = 4;
+const POLLERR: i16 = 8;
+const SHUT_WR: i32 = 1;
+const SIGKILL: i32 = 9;
+const SO_REUSEADDR: i32 = 2;
+
+unsafe extern "C" {
+    fn dlsym(handle: isize, name: *const c_char) -> *const c_void;
+    fn fcntl(file: i32, command: i32, ...) -> i32;
+    fn __errno_location() -> *mut i32;
+}
+
+/// Defines a C function. Its body can call the real one, whose name is given between the bars.
+macro_rules! replace {
+    (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$real:ident| $body:block) => {
+        #[unsafe(no_mangle)]
+        pub unsafe extern "C" fn $name($($argument: $type),*) -> $result {
+            // SAFETY: the signature is that of the C library, and the caller passes valid pointers.
+            unsafe {
+                let next = dlsym(-1, concat!(stringify!($name), "\0").as_ptr().cast());
+                let $real: unsafe extern "C" fn($($type),*) -> $result = std::mem::transmute(next);
+                $body
+            }
+        }
+    };
+}
+
+fn imitates(system: &str) -> bool {
+    env::var("IMITATE").is_ok_and(|value| value.split(',').any(|name| name == system))
+}
+
+// Windows: a killed process has exit code 1.
+replace!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| {
+    let result = real(pid, status, options);
+    if result > 0 && *status == SIGKILL && imitates("windows") {
+        *status = 1 << 8;
+    }
+    result
+});
+
+#[repr(C)]
+pub struct PollFd(i32, i16, i16);
+
+// Windows: a closed port refuses a connection only after 2 s.
+replace!(fn poll(files: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
+    let result = real(files, count, millis);
+    if result != 1 || (*files).1 != POLLOUT || (*files).2 & POLLERR == 0 || !imitates("slow-refusal") {
+        return result;
+    }
+    thread::sleep(Duration::from_millis(millis.min(2000) as u64));
+    i32::from(millis > 2000)
+});
+
+// Windows: `shutdown` does not wake a thread that is reading.
+replace!(fn shutdown(file: i32, how: i32) -> i32 = |real| {
+    real(file, if imitates("windows") { SHUT_WR } else { how })
+});
+
+/// The sockets on which a blocking call has timed out.
+static TIMED_OUT: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
+
+/// Windows: a socket is unusable after a blocking call has timed out. Here, using it ends the process.
+fn transfer(file: i32, call: impl FnOnce() -> isize) -> isize {
+    assert!(!TIMED_OUT[file as usize].load(Relaxed), "a socket is used after a timeout");
+    let result = call();
+    let would_block = result < 0 && io::Error::last_os_error().raw_os_error() == Some(EAGAIN);
+    // SAFETY: it takes any number, and touches no memory.
+    if would_block && unsafe { fcntl(file, F_GETFL) } & O_NONBLOCK == 0 && imitates("windows") {
+        TIMED_OUT[file as usize].store(true, Relaxed);
+    }
+    result
+}
+
+replace!(fn send(file: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |real| {
+    transfer(file, || real(file, bytes, count, flags))
+});
+
+replace!(fn recv(file: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |real| {
+    transfer(file, || real(file, bytes, count, flags))
+});
+
+replace!(fn close(file: i32) -> i32 = |real| {
+    TIMED_OUT.get(file as usize).inspect(|timed_out| timed_out.store(false, Relaxed));
+    real(file)
+});
+
+// macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
+replace!(fn setsockopt(file: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
+    if name == SO_REUSEADDR || !imitates("macos") {
+        return real(file, level, name, value, length);
+    }
+    *__errno_location() = EINVAL;
+    -1
+});
