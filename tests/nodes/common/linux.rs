@@ -11,7 +11,7 @@ pub fn limited(command: &Command, limit: &str) -> Command {
     started_by("sh", &["-c", &line, "node"], command)
 }
 
-/// Builds `tests/nodes/FOLDER/preload.rs` as a library for `LD_PRELOAD`.
+/// Builds the `preload.rs` in this folder of the tests as a library for `LD_PRELOAD`.
 pub fn preload(folder: &str, library: &Path) {
     let source = format!("{}/tests/nodes/{folder}/preload.rs", env!("CARGO_MANIFEST_DIR"));
     let built =
