@@ -12,6 +12,7 @@ use std::time::Duration;
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::text::{plain, unpoisoned};
 use raft_lab::types::NodeId;
+use raft_lab::wire::socket;
 
 use super::history::{Caller, Exchange, History, LinkFault, NodeState, RunEvent};
 use super::message::HttpMessage;
@@ -245,7 +246,7 @@ impl Network {
         let node = self.history().nodes.get(&to).copied();
         let Some(NodeState::Serving(port)) = node else { return Err(io::ErrorKind::ConnectionRefused.into()) };
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-        stream.set_read_timeout(timeout)?;
+        socket::set_read_timeout(&stream, timeout);
         stream.write_all(bytes)?;
         HttpMessage::read(&mut BufReader::new(stream))?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }

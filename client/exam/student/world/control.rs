@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
+use raft_lab::wire::socket;
 use raft_lab::types::NodeId;
 
 use super::connections::DatagramPorts;
@@ -48,8 +49,8 @@ impl ControlListener {
             match self.listener.accept() {
                 Ok((stream, _)) => {
                     stream.set_nonblocking(false)?;
-                    stream.set_nodelay(true)?;
-                    stream.set_read_timeout(Some(HELLO_TIMEOUT))?;
+                    socket::set_nodelay(&stream);
+                    socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
                     let mut process = ControlConnection {
                         stream,
                         pid: 0,
@@ -60,7 +61,7 @@ impl ControlListener {
                     if let ProcessMessage::Hello(token, pid) = process.receive()
                         && token == self.token
                     {
-                        process.stream.set_read_timeout(Some(READ_TIMEOUT))?;
+                        socket::set_read_timeout(&process.stream, Some(READ_TIMEOUT));
                         self.unclaimed.push(ControlConnection { pid, ..process });
                     }
                 }
