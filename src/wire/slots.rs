@@ -113,6 +113,12 @@ impl Slots {
         self.lock().close_longest_idle(Duration::ZERO)
     }
 
+    /// Closes every connection that holds a slot.
+    #[cfg(not(unix))]
+    pub(crate) fn close_all(&self) {
+        self.lock().connections.values().for_each(|connection| _ = connection.stream.shutdown(Shutdown::Both));
+    }
+
     /// Returns the total number of slots.
     pub fn capacity(&self) -> usize {
         self.capacity
@@ -143,7 +149,7 @@ impl Occupancy {
             id
         });
         let Some(evicted) = oldest_id.and_then(|id| self.connections.remove(&id)) else { return false };
-        // The connection's thread will read EOF and exit.
+        // The connection's thread will read EOF and exit. On Windows, it does so only once the client has closed too.
         let _ = evicted.stream.shutdown(Shutdown::Both);
         true
     }

@@ -23,10 +23,14 @@ use crate::wire::socket;
 /// `EMFILE` and `ENFILE`: the process or the system has run out of file descriptors.
 const OUT_OF_FILES_ERRNOS: [i32; 2] = [24, 23];
 
+/// Creates as many slots as the limit on open files allows.
+pub fn client_slots() -> Arc<Slots> {
+    Slots::new(max_clients(open_files_limit()))
+}
+
 /// Starts the `listener` thread.
 pub fn start(listener: TcpListener, node: Arc<Shared>) -> Result<(), String> {
-    let slots = Slots::new(max_clients(open_files_limit()));
-    threads::spawn("listener", LARGE_STACK, move || accept_loop(&listener, &node, &slots)).map(drop)
+    threads::spawn("listener", LARGE_STACK, move || accept_loop(&listener, &node, &node.client_slots)).map(drop)
 }
 
 fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
@@ -47,10 +51,6 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
                 continue;
             }
         };
-        // On Windows, the successor of a crashed node could inherit an accepted socket, and would keep it open. A clone
-        // is never inherited.
-        #[cfg(windows)]
-        let Ok(stream) = stream.try_clone().inspect(|_| drop(stream)) else { continue };
         node.pause_gate.wait_if_paused();
         conn_id += 1;
         let conn =

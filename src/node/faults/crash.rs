@@ -1,9 +1,10 @@
 //! Implements the `crash` fault: exits as if by `kill -9`, and optionally restarts.
 
-use std::process::{Command, exit};
+use std::process::exit;
 use std::thread;
 use std::time::Duration;
 
+use crate::node::shared::Shared;
 use crate::node::threads::fatal;
 use crate::wire::fault::MAX_ABSENCE;
 
@@ -14,18 +15,23 @@ const RESTART_DELAY_VAR: &str = "RAFT_LAB_BACK_AFTER_MS";
 /// Without `exec`, the old process needs time to release its port and its data directory.
 const MIN_DOWNTIME: Duration = Duration::from_millis(if cfg!(unix) { 0 } else { 500 });
 
-/// Exits the process. If `restart_after` is set, replaces the process with `restart_command` instead. The new process
+/// Exits the process. If `restart_after` is set, replaces the process with a new one instead. That process
 /// sleeps for that long before it starts the node.
-pub fn crash(restart_command: fn() -> Command, restart_after: Option<Duration>) -> ! {
+pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
     let Some(delay) = restart_after else { exit(KILLED_EXIT_CODE) };
-    let mut program = restart_command();
+    let mut program = (node.restart_command)();
     program.args(std::env::args_os().skip(1)).env(RESTART_DELAY_VAR, delay.as_millis().to_string());
     // `exec` keeps the PID, and closes all files and sockets except the standard streams.
     #[cfg(unix)]
     let error = std::os::unix::process::CommandExt::exec(&mut program);
     // Windows has no `exec`. A child inherits the standard streams, and outlives this process.
     #[cfg(not(unix))]
-    let Err(error) = program.spawn() else { exit(KILLED_EXIT_CODE) };
+    let Err(error) = program.spawn() else {
+        // It may also inherit the accepted sockets, which would then stay open.
+        node.links.values().for_each(|link| link.close_inbound());
+        node.client_slots.close_all();
+        exit(KILLED_EXIT_CODE)
+    };
     fatal(&format!("cannot restart: {}: {error}", program.get_program().display()))
 }
 

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
-use raft_lab::wire::socket;
 use raft_lab::types::NodeId;
+use raft_lab::wire::socket;
 
 use super::connections::DatagramPorts;
 
