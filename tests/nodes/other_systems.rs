@@ -135,6 +135,16 @@ fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
+/// The story crashes all three nodes, which restart after 1 s.
+#[test]
+fn on_windows_a_live_story_notices_its_crashes() {
+    let lab = Lab::start_with(3, &CALM);
+    lab.wait_for_leader();
+    let timers = ["--election-timeout-ms", CALM[0].1, "--heartbeat-interval-ms", CALM[1].1];
+    System::new("windows,slow-refusal")
+        .run(&lab, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
+}
+
 #[test]
 fn on_windows_a_frozen_peer_is_reported_as_lost() {
     let windows = System::new("windows");

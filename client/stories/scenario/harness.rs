@@ -22,6 +22,9 @@ use crate::terminal::output::Failure;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
 /// How long one question to a node may take.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// An open port accepts a connection within this time. Waiting for the refusal of a closed one takes 2 s on Windows, and
+/// a crashed node restarts sooner.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a condition may take. No condition waits for an election timer.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The answers to clients are kept as lines, too, under this ID. No node has it.
@@ -234,7 +237,8 @@ impl Harness {
         }
         // `has_process` is true until the last line of the process has been received.
         let has_exited = |harness: &Harness, node: &NodeId| {
-            !harness.cluster_nodes.has_process(*node) && harness.status(*node).is_none()
+            !harness.cluster_nodes.has_process(*node)
+                && Connection::open(harness.address(*node), ACCEPT_TIMEOUT).is_err()
         };
         self.wait_for("the killed nodes to exit", &|harness| {
             nodes.iter().all(|node| has_exited(harness, node)).then_some(())
