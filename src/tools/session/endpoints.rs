@@ -186,7 +186,7 @@ impl<C> Endpoints<C> {
         let endpoint = self.all.get_mut(probe.endpoint)?;
         if probe.id <= endpoint.outdated_up_to {
             // Windows takes 2 s to refuse a connection, so every probe may be outdated. Keep the error for the user.
-            endpoint.problem = endpoint.problem.take().or(reply.err());
+            endpoint.problem = endpoint.problem.take().or(reply.err().filter(|_| endpoint.is_unknown()));
             return None;
         }
         endpoint.probe.take_if(|newest| *newest == probe.id);
