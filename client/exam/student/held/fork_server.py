@@ -16,7 +16,7 @@ from held.turns import real
 # Starts a node in a new Python, where a fork is not enough.
 START = 'import sys; from held import node; node.load(); node.live(*sys.argv[1:])'
 # How many files a node may open at least. Each held connection takes two, and the default limit on macOS is 256.
-FILES = 4096
+FILES = 1024                        # select() supports no more
 
 
 def end(process: int) -> None:
