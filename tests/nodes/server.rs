@@ -223,7 +223,8 @@ fn without_a_majority_it_says_what_may_still_happen() {
     let read = web.get(leader, "/keys").expect(200);
     let heard = read.field("Raft-Heard-Leader-Seconds").and_then(|heard| heard.parse::<f64>().ok());
     assert!(heard.is_some_and(|heard| heard > 0.0), "it was leader before: {}", read.head);
-    let response = Web::start(&lab, &["--timeout", REFUSAL_TIMEOUT]).get(others[1], "/keys/a").expect(503);
+    let web = if cfg!(windows) { Web::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
+    let response = web.get(others[1], "/keys/a").expect(503);
     assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", others[1]))));
     assert_eq!(response.field("Retry-After").as_deref(), Some("1"));
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);

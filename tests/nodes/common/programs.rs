@@ -27,7 +27,7 @@ pub fn without_client_path(text: &str) -> String {
 
 /// Undoes the escaping of backslashes in the programs' output, so that it can be compared with a Windows path.
 pub fn with_plain_paths(text: &str) -> String {
-    text.replace(r"\\", r"\")
+    if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
 
 /// A command that inherits only the variables that the system needs. Use it instead of `Command::env_clear`.
@@ -52,7 +52,7 @@ pub fn copy_program(name: &str, to: &Path) {
     assert!(is_copied, "cannot copy {name} to {}", to.display());
 }
 
-/// A node's command as another program starts it: a copy, or with `-c LIMIT` a shell that sets a limit first.
+/// A node's command with another program, such as a copy or a shell. `words` precede the node's arguments.
 pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
     let mut other = clean_command(program);
     other.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
