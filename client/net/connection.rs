@@ -34,9 +34,9 @@ impl Connection {
         let mut last_error = Why::NoSuchName.into();
         for address in resolve(address, timeout)? {
             let left = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
-            match TcpStream::connect_timeout(&address, left).map(|socket| LineReader::new(Stream::new(socket, timeout)))
-            {
-                Ok(lines) => {
+            match TcpStream::connect_timeout(&address, left) {
+                Ok(socket) => {
+                    let lines = LineReader::new(Stream::new(socket, timeout));
                     return Ok(Connection {
                         lines,
                         write_buf: VecDeque::new(),

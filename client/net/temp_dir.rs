@@ -18,9 +18,9 @@ use raft_lab::text::random::Random;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::{Failure, print_line};
 
-/// The argument with which this program runs as a keeper.
+/// The argument with which this program runs as the cleanup process.
 pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
-/// The keeper tries again after this time: after `kill -9` the nodes may still write into the folder for a moment.
+/// The delay between attempts to delete the directory. After `kill -9`, the nodes may still write to it for a moment.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_ATTEMPTS: usize = 60;
 
@@ -57,13 +57,13 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // After this word the keeper tries only once to delete the folder, because nobody writes into it any more.
+        // After this word, the cleanup process tries only once, because nobody writes to the directory any more.
         let _ = self.cleanup_process.stdin.take().map(|mut input| io::Write::write_all(&mut input, b"done"));
         let _ = self.cleanup_process.wait();
     }
 }
 
-/// Runs a keeper. It prints the path of the folder, or why there is none.
+/// Runs the cleanup process. It prints the path of the folder, or why there is none.
 pub fn run_cleanup_process() -> Result<(), Failure> {
     let parent = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     let dir = parent.join(format!("raft-lab-{:016x}", Random::from_os().next_u64()));

@@ -14,7 +14,8 @@ use std::time::Duration;
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// Returns whether a socket must be closed once a blocking read or write has timed out. Windows leaves it "in an
-/// indeterminate state": bytes may have been transferred without being counted (Winsock, `SO_RCVTIMEO`).
+/// indeterminate state": bytes may have been transferred without being counted (Winsock, `SO_RCVTIMEO`). After a read
+/// timeout, a server still tries to send its last reply before it closes the connection.
 ///
 /// Tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
 pub fn is_timeout_fatal() -> bool {

@@ -57,7 +57,7 @@ impl Read for DeadlineReader<'_> {
         let idle_slot = self.slot.as_ref().filter(|_| remaining.is_none());
         idle_slot.inspect(|slot| slot.mark_idle());
         let count = (&mut &*self.stream).read(buffer).inspect_err(|error| {
-            // A timeout is final, because Windows does not allow another read after it.
+            // A timeout is final, because on Windows another read could miss bytes.
             if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
                 self.deadline = Some(Instant::now());
             }

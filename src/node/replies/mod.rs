@@ -2,7 +2,8 @@
 //!
 //! The raft loop writes these replies itself, once per iteration, because handing them to the connection's thread would
 //! cost a wake-up each. A client that does not read must not block the loop. If its socket stays full for a short
-//! timeout, a background thread takes over until everything is written or the client is disconnected.
+//! timeout, a background thread takes over until everything is written or the client is disconnected. On Windows,
+//! it always takes over (see `sockets`).
 //!
 //! An `Answer` is one line of the client protocol. A [`Reply`] is the complete response to a request: one or more
 //! lines.
