@@ -1,6 +1,8 @@
 //! The page of a student's own nodes: its lines are calls.
 
+use super::play::{STORY, signs};
 use super::*;
+use crate::common::installed::there_is;
 
 /// A string that only node_2 takes, and node_2 votes for two candidates. `line(node, text, members)` is a line.
 const RUN: &str = r#"
@@ -75,11 +77,7 @@ fn calls_show_who_took_a_string_and_a_mistake_comes_with_a_question() {
 
 /// The student's file as three nodes whose time stands still.
 #[test]
-#[cfg(unix)] // `client play FILE.py` does not run on Windows
 fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
-    use super::play::{STORY, signs};
-    use crate::common::installed::there_is;
-
     let Some(browser) = Browser::start().filter(|_| there_is("python3")) else { return };
     let good = include_str!("../exam/good.py");
     let folder = TempDir::new();
