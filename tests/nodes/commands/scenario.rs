@@ -129,7 +129,9 @@ fn it_plays_on_a_cluster_that_runs() {
     let shown = said(&played);
     assert_eq!(played.status.code(), Some(0), "{shown}\n{}", lab.story());
     assert!(shown.contains("\n2 of 2 scenarios have passed\n"), "{shown}");
-    assert!(without_client_path(shown.lines().nth(1).unwrap()).contains("client heal"), "{shown}");
+    // A long path wraps this paragraph.
+    let introduction = shown.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
+    assert!(without_client_path(&introduction).contains("client heal"), "{shown}");
     // The story's term 2 is the cluster's last one.
     let term = lab.newest_term();
     for real in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
