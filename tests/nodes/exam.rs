@@ -252,7 +252,16 @@ fn a_busy_machine_gives_the_same_table() {
         return;
     }
     let dir = TempDir::new();
-    for node in variants().iter().step_by(11) {
+    let mut nodes: Vec<Variant> = variants().into_iter().step_by(11).collect();
+    assert!(nodes.len() >= 8);
+    // `TABLE_NODES=3` takes only that many, from a random one on.
+    if let Ok(count) = env::var("TABLE_NODES") {
+        let first = Random::from_os().below(nodes.len() as u64) as usize;
+        nodes.rotate_left(first);
+        nodes.truncate(count.parse().unwrap());
+    }
+    for node in &nodes {
+        println!("{}", node.name);
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();
     }
     let table = || {
@@ -267,6 +276,6 @@ fn a_busy_machine_gives_the_same_table() {
     thread::spawn(move || while still.strong_count() > 0 {});
     let second = table();
     drop(goes_on);
-    assert!(first.lines().count() > 8, "{first}");
+    assert!(first.lines().count() > nodes.len(), "{first}");
     assert_eq!(first, second);
 }

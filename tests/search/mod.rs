@@ -77,7 +77,7 @@ fn check_levels(is_wanted: impl Fn(&str, usize) -> bool) {
 
 #[test]
 fn no_easy_level_can_be_reached_with_fewer_moves() {
-    check_levels(|_, fewest| fewest <= 6);
+    check_levels(|_, fewest| fewest <= 8);
 }
 
 /// `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture` tells how to reach this one.
