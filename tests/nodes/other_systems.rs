@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::installed::there_is;
 use crate::common::terminal::Terminal;
-use crate::common::{CALM, Lab, PATIENCE, TempDir, clean_command, free_ports, preload, started_by};
+use crate::common::{CALM, Lab, PATIENCE, PATIENT, TempDir, clean_command, free_ports, preload, started_by};
 
 /// An imitated system.
 struct System {
@@ -135,12 +135,13 @@ fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
-/// The story crashes all three nodes, which restart after 1 s.
+/// The story crashes all three nodes, which restart after 1 s. It finds them up to 2 s later, and only then stops
+/// their timers, so the election timeout must be longer.
 #[test]
 fn on_windows_a_live_story_notices_its_crashes() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = Lab::start_with(3, &PATIENT);
     lab.wait_for_leader();
-    let timers = ["--election-timeout-ms", CALM[0].1, "--heartbeat-interval-ms", CALM[1].1];
+    let timers = ["--election-timeout-ms", PATIENT[0].1, "--heartbeat-interval-ms", PATIENT[1].1];
     System::new("windows,slow-refusal")
         .run(&lab, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
 }
