@@ -36,6 +36,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_glob_quotes_its_directory() {
+        let expected = if cfg!(windows) { r"(Convert-Path 'my logs\*.log')" } else { "'my logs'/*.log" };
+        assert_eq!(glob("my logs", "*.log"), expected);
+    }
+
+    #[test]
     fn words_are_quoted_for_the_shell() {
         let escaped = if cfg!(windows) { "'a''$b'" } else { r"'a'\''$b'" };
         for (text, quoted) in [("a-b_c.py", "a-b_c.py"), ("my node.py", "'my node.py'"), ("", "''"), ("a'$b", escaped)]

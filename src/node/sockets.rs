@@ -1,7 +1,7 @@
 //! Helpers for writing to sockets whose other end reads slowly or not at all.
 //!
-//! They use short timeouts, and retry. Where a timeout breaks the socket, as on Windows, the raft loop leaves all writes
-//! to other threads. Those use one long timeout, after which the connection is closed.
+//! They use short timeouts, and retry. Where a timeout breaks the socket, as on Windows, the raft loop leaves all
+//! writes to other threads. Those use one long timeout, after which the connection is closed.
 
 use std::io::{self, Write};
 use std::net::TcpStream;

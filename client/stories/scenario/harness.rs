@@ -22,8 +22,8 @@ use crate::terminal::output::Failure;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
 /// How long one question to a node may take.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// An open port accepts a connection within this time. Waiting for the refusal of a closed one takes 2 s on Windows, and
-/// a crashed node restarts sooner.
+/// An open port accepts a connection within this time. Waiting for the refusal of a closed one takes 2 s on Windows,
+/// and a crashed node restarts sooner.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a condition may take. No condition waits for an election timer.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
