@@ -46,13 +46,13 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     arguments.number("--jobs", 1, 100)?;
     let mut table =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
+    let submissions = Submissions::find(&arguments.words)?;
+    let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
     let pages_dir = arguments.value("--save").map(Path::new);
     if let Some(dir) = pages_dir {
         let create_error = |error| Failure::Usage(format!("--save: cannot create {}: {error}", dir.display()));
         fs::create_dir_all(dir).map_err(create_error)?;
     }
-    let submissions = Submissions::find(&arguments.words)?;
-    let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
 
     // With a table on standard output the reports go to standard error.
     let csv_on_stdout = table.as_ref().is_some_and(OutputWriter::is_stdout);

@@ -88,13 +88,14 @@ fn an_older_output_is_replaced_when_the_new_one_is_whole() {
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
 fn an_older_table_stays_if_nothing_is_judged() {
     let dir = TempDir::new();
-    let [log, table] = ["run.log", "grades.csv"].map(|name| dir.path().join(name).display().to_string());
+    let [log, table, pages] =
+        ["run.log", "grades.csv", "pages"].map(|name| dir.path().join(name).display().to_string());
     fs::write(&log, LOG).unwrap();
     // The table of all checks of 4624594. Without python3 nothing is judged.
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
-    failed(&client(&[], &["exam", "--csv", &table, &log]), 2, &["exam needs python3"]);
+    failed(&client(&[], &["exam", "--csv", &table, "--save", &pages, &log]), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no other file stays");
 }
