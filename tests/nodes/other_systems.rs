@@ -186,6 +186,23 @@ fn on_windows_no_socket_is_used_after_a_timeout() {
 }
 
 #[test]
+fn on_windows_two_commands_do_not_write_one_file() {
+    let windows = System::new("windows");
+    let page = windows.dir.path().join("run.html");
+    let other_writer = File::create(&page).unwrap();
+    other_writer.lock().unwrap();
+    let output = windows.client().args(["columns", "run.log", "--html"]).arg(&page).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("is being written by another process"), "{output:?}");
+}
+
+#[test]
+fn on_windows_a_directory_of_logs_is_reported_as_a_directory() {
+    let windows = System::new("windows,no-open-directory");
+    let output = windows.client().arg("verify").arg(windows.dir.path()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("is a directory; pass the files in it"), "{output:?}");
+}
+
+#[test]
 fn on_macos_a_failed_socket_option_does_not_hide_the_reply() {
     let macos = System::new("macos");
     let lab = macos.lab();

@@ -1,15 +1,19 @@
 //! A library for `LD_PRELOAD` that imitates the system in `$IMITATE` on Linux. `other_systems.rs` compiles it with
 //! `rustc`, since Cargo.toml forbids unsafe code.
 
-use std::ffi::{c_char, c_void};
+use std::ffi::{CStr, c_char, c_void};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use std::{env, io, thread};
 
+const EACCES: i32 = 13;
 const EAGAIN: i32 = 11;
 const EINVAL: i32 = 22;
 const F_GETFL: i32 = 3;
+const O_APPEND: i32 = 0o2000;
 const O_NONBLOCK: i32 = 0o4000;
+const O_WRONLY: i32 = 1;
 const POLLOUT: i16 = 4;
 const POLLERR: i16 = 8;
 const SHUT_WR: i32 = 1;
@@ -94,6 +98,24 @@ replace!(fn recv(file: i32, bytes: *mut u8, count: usize, flags: i32) -> isize =
 replace!(fn close(file: i32) -> i32 = |real| {
     TIMED_OUT.get(file as usize).inspect(|timed_out| timed_out.store(false, Relaxed));
     real(file)
+});
+
+// Windows: a file that is open only for appending cannot be locked.
+replace!(fn flock(file: i32, operation: i32) -> i32 = |real| {
+    if fcntl(file, F_GETFL) & (O_APPEND | O_WRONLY) != O_APPEND | O_WRONLY || !imitates("windows") {
+        return real(file, operation);
+    }
+    *__errno_location() = EACCES;
+    -1
+});
+
+// Windows: a directory cannot be opened as a file. This has its own name, because a node on Linux syncs directories.
+replace!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
+    if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
+        return real(path, flags, mode);
+    }
+    *__errno_location() = EACCES;
+    -1
 });
 
 // macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
