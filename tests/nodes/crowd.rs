@@ -11,8 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::skipped;
-use crate::common::{Connection, Lab, PATIENCE, PATIENT, limited, played, proc_figure, started_by};
+use crate::common::{Connection, Lab, PATIENCE, PATIENT, copy_program, limited, played, proc_figure, started_by};
 use crate::lab_client::{SET_5, answer};
 
 /// The tests play node 3.
@@ -225,26 +224,29 @@ fn start_with_files(lab: &mut Lab, node: usize, files: &str) {
     lab.start_as(node, command);
 }
 
-/// Root may start any number of threads, so the node runs as a user of its own.
 #[test]
 fn a_node_that_may_start_no_more_threads_says_so() {
-    const USER: u32 = 61_234;
-    if Command::new("true").uid(USER).status().is_err() {
-        return skipped("the test of the thread limit is skipped: only root can start a node as another user");
-    }
+    // The limit does not apply to root, so root runs the node as another user.
+    const NOT_ROOT: u32 = 61_234;
+    let user = Command::new("true").uid(NOT_ROOT).status().is_ok().then_some(NOT_ROOT);
+    let as_user = |mut command: Command| {
+        if let Some(user) = user {
+            command.uid(user);
+        }
+        command
+    };
     let mut lab = Lab::prepare(3, &ALONE);
     let (command, data) = (lab.command(1), lab.data_dir(1));
     // That user may not reach the directory of the build.
     let program = data.with_file_name("node");
-    let copied = fs::copy(command.get_program(), &program).and_then(|_| fs::create_dir_all(&data));
-    assert!(copied.and_then(|()| chown(&data, Some(USER), None)).is_ok());
-    let mut limited = started_by(&program.display().to_string(), &[], &command);
-    limited.uid(USER);
+    copy_program("node", &program);
+    fs::create_dir_all(&data).and_then(|()| chown(&data, user, None)).unwrap();
+    let limited = as_user(started_by(&program.display().to_string(), &[], &command));
     lab.start_as(1, limited);
     (2..=3).for_each(|node| lab.start_node(node));
     lab.wait_for_lines(1, " connected: ", 2);
     let pid = lab.pid(1).to_string();
-    let limit = Command::new("prlimit").args(["--nproc=1:1", "--pid", &pid]).uid(USER).status();
+    let limit = as_user(Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
     assert!(limit.is_ok_and(|status| status.success()));
     lab.kill(2);
     lab.start_node(2);

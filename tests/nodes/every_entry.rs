@@ -12,10 +12,10 @@ use raft_lab::event::mark::Mark;
 use raft_lab::event::{EntryText, Event, Fact};
 use raft_lab::verify::logs::{LogReader, Verdict, judge};
 
+#[cfg(unix)]
+use crate::common::terminal::Terminal;
 use crate::common::web::Web;
 use crate::common::{Connection, Lab, PATIENCE, PATIENT, played};
-#[cfg(unix)]
-use crate::common::{installed::there_is, terminal::Terminal};
 
 const NO_SNAPSHOTS: [(&str, &str); 3] = [("SNAPSHOT_LOG_BYTES", "1073741824"), PATIENT[0], PATIENT[1]];
 
@@ -188,19 +188,14 @@ fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> 
 
 /// The nodes print colours, as under Compose, and none of them may reach a watcher.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> io::Result<()> {
     const STRINGS: usize = 10_000;
-    // Windows runs this test without the reader on a pseudo-terminal.
-    #[cfg(unix)]
-    if !there_is("python3") {
-        return Ok(());
-    }
     let lab = Lab::start_with(3, &[("COLOR", "always"), PATIENT[0], PATIENT[1]]);
     let web = Web::start(&lab, &[]);
     let mut stream = Connection::open(web.address(1))?;
     stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
-    #[cfg(unix)]
+    #[cfg(unix)] // pseudo-terminals
     let terminal = Terminal::start(&["--cluster", &lab.peers(), "watch"]);
     let file = lab.data_dir(1).with_file_name("watch.log");
     let (fast, mut slow) = (Watch::start(&lab, File::create(&file)?.into()), Watch::start(&lab, Stdio::piped()));

@@ -15,13 +15,13 @@ mod teacher;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::thread;
 use std::{env, fs};
 
 use raft_lab::text::random::Random;
 
-use crate::common::installed::there_is;
+use crate::common::installed::require;
 use crate::common::{TempDir, program};
 
 const GOOD: &str = include_str!("exam/good.py");
@@ -144,8 +144,15 @@ fn each<T: Sync>(items: &[T], jobs: usize, work: impl Fn(&T) -> Option<String> +
     wrong.into_inner().unwrap()
 }
 
+/// The client, for a command that starts Python.
+fn client() -> Command {
+    static CHECKED: Once = Once::new();
+    CHECKED.call_once_force(|_| require("python3"));
+    Command::new(program("client"))
+}
+
 fn exam() -> Command {
-    let mut command = Command::new(program("client"));
+    let mut command = client();
     command.arg("exam").stdin(Stdio::null());
     command
 }
@@ -185,7 +192,7 @@ fn story_shows(code: &str, fail: &str, seed: &str) -> Option<String> {
     let folder = TempDir::new();
     fs::write(folder.path().join("node.py"), code).unwrap();
     let story = told(link);
-    let mut client = Command::new(program("client"));
+    let mut client = client();
     client.current_dir(folder.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
     let played = held::tell(&mut client, &story);
     let (run, why) = (String::from_utf8_lossy(&played.stdout), String::from_utf8_lossy(&played.stderr));
@@ -210,10 +217,8 @@ fn told(link: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_correct_node_is_ok() {
-    if !there_is("python3") {
-        return;
-    }
     // Its timeouts may be those of the Raft paper, too.
     let paper = Variant { code: GOOD.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..good("paper") };
     let verdicts = judge([&good("good"), &paper], &[], "");
@@ -224,21 +229,19 @@ fn the_correct_node_is_ok() {
 }
 
 fn nodes_get_their_verdicts(are_wanted: impl Fn(&Variant) -> bool) {
-    if !there_is("python3") {
-        return;
-    }
     let nodes: Vec<Variant> = variants().into_iter().filter(are_wanted).collect();
     let wrong = judge_each(&nodes);
     assert!(!nodes.is_empty() && wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_hidden_node_and_one_that_votes_twice_are_caught() {
     nodes_get_their_verdicts(|node| ["localhost_only", "candidate_votes_twice"].contains(&node.name));
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn each_node_gets_its_verdict() {
     nodes_get_their_verdicts(|_| true);
 }
@@ -246,11 +249,8 @@ fn each_node_gets_its_verdict() {
 /// Each check plays once, so the machine must not matter: neither a busy loop nor few open files. This test is
 /// among the longest, so it has a name that starts it first.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn a_busy_machine_gives_the_same_table() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let mut nodes: Vec<Variant> = variants().into_iter().step_by(11).collect();
     assert!(nodes.len() >= 8);

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
-use crate::common::installed::{PYTHON, there_is};
+use crate::common::installed::{PYTHON, require};
 use crate::common::{CALM, Connection, Lab};
 
 /// The calls of Python 3.11 to `http://127.0.0.1:1234`, byte for byte.
@@ -157,6 +157,7 @@ fn what_is_no_call_gets_an_answer_and_does_nothing() {
 
 /// As the course's client does it: it asks each node, and sends the strings to the one that leads.
 #[test]
+#[ignore = "needs python3"]
 fn python_finds_the_leader_and_appends() {
     const CLIENT: &str = r#"
 import sys
@@ -177,9 +178,7 @@ for port in sys.argv[1:]:
 assert leaders == 1, leaders
 print("all as it should be")
 "#;
-    if !there_is("python3") {
-        return;
-    }
+    require(PYTHON);
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let ports = (1..=3).map(|node| lab.address(node).port().to_string());
@@ -200,6 +199,7 @@ print("all as it should be")
 
 /// Python reads what we write, shows it as we do, and we read what it writes.
 #[test]
+#[ignore = "needs python3"]
 fn python_has_the_same_values() {
     const ECHO: &str = r#"
 import sys
@@ -211,9 +211,7 @@ for call in sys.stdin.buffer.read().split(b"\0"):
     sys.stdout.buffer.write("\0".join([shown, dumps(params[:1], method, allow_none=True), *answers, ""]).encode())
 sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
 "#;
-    if !there_is("python3") {
-        return;
-    }
+    require(PYTHON);
     let text = |text: &str| Value::Text(text.to_string());
     let texts =
         ["", "SET 5", " a < b && c > d ]]> &amp; ", "\r\n\t\r", "it's", "\"it's\" \\", "é🐭\u{7f}\u{85}\u{a0}\u{202e}"];

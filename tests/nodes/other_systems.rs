@@ -8,7 +8,6 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::there_is;
 use crate::common::terminal::Terminal;
 use crate::common::{CALM, Lab, PATIENCE, PATIENT, TempDir, clean_command, free_ports, preload, started_by};
 
@@ -211,10 +210,8 @@ fn on_macos_a_failed_socket_option_does_not_hide_the_reply() {
 
 /// The classic Windows console sets neither variable, and prints escape codes as text.
 #[test]
+#[ignore = "needs python3"]
 fn escape_codes_need_term_or_wt_session() {
-    if !there_is("python3") {
-        return;
-    }
     for (variable, has_codes) in [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)] {
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));

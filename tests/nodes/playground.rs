@@ -1,5 +1,5 @@
 //! The page as one file, which `.ci/playground` makes: it plays from the disk in a headless Chromium without a network,
-//! and answers what `client` itself answers. Where no compiler for it is installed, a line says that this is left out.
+//! and answers what `client` itself answers. Building it needs `rustup target add wasm32-wasip1`.
 //! PLAYGROUND=play.html tests a file that is there already.
 
 use std::io::Write;
@@ -8,7 +8,6 @@ use std::process::{Command, Output, Stdio};
 use std::{env, fs};
 
 use crate::common::browser::Browser;
-use crate::common::installed::skipped;
 use crate::common::web::json::Json;
 use crate::common::web::member;
 use crate::common::{TempDir, clean_command, program};
@@ -21,22 +20,14 @@ fn playground(arguments: &[&str], folder: &Path) -> Output {
     Command::new(script).args(arguments).current_dir(folder).output().unwrap()
 }
 
-/// The file to test, if there can be one.
-fn made(folder: &Path) -> Option<PathBuf> {
+/// The file to test: the one in `PLAYGROUND`, or a new one in this folder.
+fn made(folder: &Path) -> PathBuf {
     if let Some(file) = env::var_os("PLAYGROUND") {
-        return Some(fs::canonicalize(file).unwrap());
-    }
-    let compiler = Command::new(env::var_os("RUSTC").unwrap_or("rustc".into()))
-        .args(["--print", "target-libdir", "--target", "wasm32-wasip1"])
-        .output();
-    let library = compiler.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_string());
-    if !library.is_ok_and(|library| Path::new(&library).is_dir()) {
-        skipped("the test of the single-file page is skipped; to run it: rustup target add wasm32-wasip1");
-        return None;
+        return fs::canonicalize(file).unwrap();
     }
     let output = playground(&["a page.html"], folder);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    Some(folder.join("a page.html"))
+    folder.join("a page.html")
 }
 
 /// What `client play --json` prints about a link, or with `-` about this story.
@@ -54,11 +45,11 @@ fn ask(browser: &Browser, words: &str, story: &str) -> String {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver and the target wasm32-wasip1"]
 fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answers() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
-    let Some(file) = made(folder.path()) else { return };
+    let file = made(folder.path());
     browser.go_offline();
     let url = format!("file://{}", file.display()).replace(' ', "%20");
     browser.open(&url);

@@ -8,17 +8,16 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::there_is;
+use crate::common::installed::require;
 use crate::common::played::REFUSAL_TIMEOUT;
 use crate::common::web::json::Json;
 use crate::common::web::{Web, command, member};
 use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program, while_trickling};
 
 #[test]
+#[ignore = "needs curl"]
 fn the_handouts_requests_with_curl() {
-    if !there_is("curl") {
-        return;
-    }
+    require("curl");
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let web = Web::start(&lab, &["--timeout", "20"]);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{TempDir, clean_command, free_port, free_ports, program, temp_variables};
 #[cfg(target_os = "linux")]
-use crate::common::{copy_program, installed::there_is};
+use crate::common::{copy_program, installed::require};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -172,13 +172,12 @@ fn no_node_is_left_behind_when_the_client_is_killed() {
 
 /// As a person at a terminal: Ctrl-Z, `bg`, a look at the jobs, `fg`.
 #[test]
+#[ignore = "needs python3"]
 #[cfg(target_os = "linux")] // elsewhere a background job stops when it reads the terminal
 fn it_runs_on_in_the_background_and_takes_orders_again_after_fg() {
-    if !there_is("python3") {
-        return;
-    }
     const SHELL: &str = "import pty, sys
 pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.argv[1:])";
+    require("python3");
     let mut command = Command::new("python3");
     command.args(["-c", SHELL, &program("client")]);
     let mut cluster = Running::start_as(command, 1);

@@ -336,13 +336,11 @@ fn a_person_at_the_port_is_answered() {
 
 /// `columns` asks the terminal for its width.
 #[test]
+#[ignore = "needs python3"]
 #[cfg(unix)] // pseudo-terminals
 fn columns_are_as_wide_as_the_terminal() {
-    use crate::common::{installed::there_is, terminal::Terminal};
+    use crate::common::terminal::Terminal;
 
-    if !there_is("python3") {
-        return;
-    }
     let folder = TempDir::new();
     let log = folder.path().join("run.log");
     let mut file = File::create(&log).unwrap();

@@ -29,15 +29,13 @@ fn a_page_behind_a_proxy_takes_the_named_host_and_no_other() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
-#[cfg(unix)] // students' nodes do not run on Windows
+#[ignore = "needs python3"]
+#[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
 fn a_file_whose_name_looks_like_a_link_is_a_file() {
-    use crate::common::installed::there_is;
+    use crate::common::installed::require;
     use std::fs;
 
-    if !there_is("python3") {
-        return;
-    }
+    require("python3");
     let folder = TempDir::new();
     fs::write(folder.path().join("node.py"), include_str!("../exam/good.py")).unwrap();
     for name in ["story.txt", "story.lab.3", "week#6.txt"] {

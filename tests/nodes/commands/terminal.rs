@@ -4,7 +4,6 @@ use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
-use crate::common::installed::there_is;
 use crate::common::terminal::Terminal;
 use crate::common::{Lab, PATIENT, TempDir, free_ports, program, send_signal};
 
@@ -15,10 +14,8 @@ fn watch(lab: &Lab) -> Terminal {
 /// Nodes are shown from their START on: one that was down when the watch began, and one that is killed and revived.
 /// While nothing else happens, all heartbeats are one row.
 #[test]
+#[ignore = "needs python3"]
 fn a_revived_node_and_its_cluster_stay_on_the_screen() {
-    if !there_is("python3") {
-        return;
-    }
     let mut lab = Lab::prepare(3, &[]);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     lab.elect();
@@ -50,10 +47,8 @@ fn a_revived_node_and_its_cluster_stay_on_the_screen() {
 
 /// As docker-compose 1.29 makes one where the output goes into a file.
 #[test]
+#[ignore = "needs python3"]
 fn a_terminal_without_a_width_gets_every_line_in_full() {
-    if !there_is("python3") {
-        return;
-    }
     let lab = Lab::start(1);
     let watch = Terminal::after("stty cols 0 rows 24", &["--cluster", &lab.peers(), "watch"]);
     lab.wait_until("a line in full", || {
@@ -67,10 +62,8 @@ fn a_terminal_without_a_width_gets_every_line_in_full() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn watch_begins_with_the_last_election_and_names_a_removed_string() {
-    if !there_is("python3") {
-        return;
-    }
     let mut lab = Lab::start_with(3, &PATIENT);
     let old = lab.wait_for_leader();
     let [new, voter] = lab.others(old)[..] else { panic!() };
@@ -92,10 +85,8 @@ fn watch_begins_with_the_last_election_and_names_a_removed_string() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
-    if !there_is("python3") {
-        return;
-    }
     let (folder, nodes, page) = (TempDir::new(), free_ports(3).to_string(), free_ports(3).to_string());
     let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", folder.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
@@ -127,10 +118,8 @@ fn cluster_shows_short_rows_and_its_page_and_keeps_the_whole_lines_in_a_file() {
 
 /// As with Ctrl-Z and `fg`.
 #[test]
+#[ignore = "needs python3"]
 fn rows_that_the_shell_wrote_while_watch_was_suspended_stay() {
-    if !there_is("python3") {
-        return;
-    }
     // The signal comes long before the next row is due.
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
     let mut watch = Terminal::after("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peers(), "watch"]);
@@ -148,10 +137,8 @@ fn rows_that_the_shell_wrote_while_watch_was_suspended_stay() {
 
 /// As with `docker run -t`.
 #[test]
+#[ignore = "needs python3"]
 fn a_size_that_comes_late_is_used() {
-    if !there_is("python3") {
-        return;
-    }
     let late = "(sleep 0.2; stty cols 76 rows 24 </dev/tty) &";
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/client/wrong/two-votes.log");
     let mut columns = Terminal::after(late, &["columns", log]);

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::installed::there_is;
+use super::installed::require;
 use super::web::json::Json;
 use super::web::member;
 use super::{PATIENCE, TempDir, free_port, temp_variables};
@@ -40,11 +40,8 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// `None` without chromium: see [`there_is`].
-    pub fn start() -> Option<Browser> {
-        if !there_is("chromedriver") {
-            return None;
-        }
+    pub fn start() -> Browser {
+        require("chromedriver");
         let (dir, port) = (TempDir::new(), free_port());
         let mut command = driver_command(port);
         command.envs(temp_variables(dir.path()));
@@ -62,7 +59,7 @@ impl Browser {
         let session = browser.request("POST", "/session", &wanted);
         browser.session = text(&member(&session, "sessionId").unwrap_or(Json::Null));
         browser.size(1280, 720);
-        Some(browser)
+        browser
     }
 
     /// One request; returns the value in the answer.

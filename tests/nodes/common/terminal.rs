@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::installed::require;
 use super::{PATIENCE, program};
 
 /// Gives the program a terminal, after the shell command in the first argument. Where the tests run in the background,
@@ -35,6 +36,7 @@ impl Terminal {
 
     /// `setup` is a shell command. Until it sets a size, the terminal has none.
     pub fn after(setup: &str, arguments: &[&str]) -> Terminal {
+        require("python3");
         let mut command = Command::new("python3");
         command.args(["-c", PTY, setup, &program("client")]).args(arguments).env_remove("COLUMNS");
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());

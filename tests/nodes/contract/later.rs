@@ -10,7 +10,6 @@ use std::process::Stdio;
 use super::lines::{self, assert_event};
 use super::programs::{client, expect, first_line, node, run, text};
 use super::{NODE_VERSION, assert_form, has_form};
-use crate::common::installed::there_is;
 use crate::common::web::Web;
 use crate::common::{CALM, Lab, TempDir, free_port, with_plain_paths};
 
@@ -81,7 +80,7 @@ fn the_number_of_the_format() {
 #[test]
 fn the_commands_of_the_client() {
     assert_eq!(expect(0, client(&["node", "--version"]), ""), NODE_VERSION);
-    let (lab, dir) = (Lab::start_with(3, &CALM), TempDir::new());
+    let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let peers = lab.peers();
     let at = |words: &[&str]| client(&[&["--cluster", &peers], words].concat());
@@ -108,18 +107,19 @@ fn the_commands_of_the_client() {
     let plain: String = wrong.lines().filter_map(unmarked).map(|(words, _)| format!("{words}\n")).collect();
     expect(1, client(&["verify", "-"]), wrong);
     expect(3, client(&["verify", "-"]), &plain);
+}
 
-    // The exam does not run on Windows.
-    if cfg!(all(feature = "exam", unix)) && there_is("python3") {
-        fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
-        let mut exam = client(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
-        exam.env("PATH", std::env::var_os("PATH").unwrap_or_default()).current_dir(dir.path());
-        let table = expect(1, exam, "");
-        assert!(
-            table.starts_with("file,starts,ok,findings\r\nnode.py,FAIL,0,") && table.contains("starts: "),
-            "{table}"
-        );
-    }
+#[test]
+#[ignore = "needs python3"]
+#[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
+fn exam_prints_its_table() {
+    crate::common::installed::require("python3");
+    let dir = TempDir::new();
+    fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
+    let mut exam = client(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
+    exam.env("PATH", std::env::var_os("PATH").unwrap_or_default()).current_dir(dir.path());
+    let table = expect(1, exam, "");
+    assert!(table.starts_with("file,starts,ok,findings\r\nnode.py,FAIL,0,") && table.contains("starts: "), "{table}");
 }
 
 #[test]

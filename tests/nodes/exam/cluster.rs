@@ -4,17 +4,16 @@ use std::env;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
-use super::{GOOD, Variant, changed, good, variant, variants};
-use crate::common::installed::there_is;
+use super::{GOOD, Variant, changed, client, good, variant, variants};
 use crate::common::web::Web;
-use crate::common::{PATIENCE, TempDir, free_port, program};
+use crate::common::{PATIENCE, TempDir, free_port};
 
 /// What begins the line of a contradiction.
 const MARK: &str = "client  | ✗ ";
@@ -40,7 +39,7 @@ impl Live {
         let (folder, port) = (TempDir::new(), free_port());
         let file = folder.path().join("node_JaneDoe.py");
         fs::write(&file, code).unwrap();
-        let mut command = Command::new(program("client"));
+        let mut command = client();
         command.args(["cluster", "--http-base", &port.to_string()]).arg(&file).envs(variables.iter().copied());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (orders, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
@@ -85,10 +84,8 @@ fn quick() -> String {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_students_file_runs_as_it_was_saved_last() {
-    if !there_is("python3") {
-        return;
-    }
     let mut live = Live::start(&quick());
     live.wait(1, "now a leader");
     live.append("SET 5");
@@ -109,10 +106,8 @@ fn a_students_file_runs_as_it_was_saved_last() {
 
 /// A call to a stopped node, and one with a wrong number of arguments.
 #[test]
+#[ignore = "needs python3"]
 fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_terminal() {
-    if !there_is("python3") {
-        return;
-    }
     let ends = variant("heartbeats_end").code;
     let ends = ends.replace("(6, 10), 2", "(1, 2), 0.3");
     let more = "-             answers = self.everyone('heartbeat', entry)\n\
@@ -138,10 +133,8 @@ fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_ter
 
 /// Python's server compresses a long answer if the caller accepts that.
 #[test]
+#[ignore = "needs python3"]
 fn a_long_answer_is_shown() {
-    if !there_is("python3") {
-        return;
-    }
     let heard = "          print(f'heartbeat heard, with {leader_entry!r}')\n";
     let live = Live::start(&changed(&quick(), &format!("{heard}+         return ['SET 5'] * 99"), "long"));
     let began = Instant::now();
@@ -153,11 +146,8 @@ fn a_long_answer_is_shown() {
 
 /// Each of these shows its fault when the lab's client appends, or two nodes stand at once.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn what_contradicts_the_lab_is_marked() {
-    if !there_is("python3") {
-        return;
-    }
     thread::scope(|scope| {
         for (name, splits, mark) in [
             ("string_never_sent", false, "though no follower accepted the string"),
@@ -219,11 +209,8 @@ fn play(node: &Variant, seed: u64, lasts: Duration) -> Result<(), String> {
 
 /// `HONEST=all` plays all correct nodes, five at a time; `HONEST=polls` one of them. `SEED` repeats a run's buttons.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn no_honest_run_is_marked() {
-    if !there_is("python3") {
-        return;
-    }
     let number = |name: &str| env::var(name).ok().and_then(|given| given.parse::<u64>().ok());
     let seed = number("SEED").unwrap_or_else(|| Random::from_os().below(1_000_000));
     println!("SEED={seed}");

@@ -7,7 +7,6 @@ use std::thread;
 
 use super::{GOOD, changed, exam, output};
 use crate::common::TempDir;
-use crate::common::installed::there_is;
 use crate::common::played::{failed, text};
 
 const PRINTS: &str = "while True:\n    print('x' * 50)\n";
@@ -60,10 +59,8 @@ fn ends_with(dir: &TempDir, arguments: &[&str], code: i32, said: &str) {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn wrong_usage_is_one_line() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     file(&dir, "good.py", GOOD);
     fs::create_dir(dir.path().join("empty")).unwrap();
@@ -82,11 +79,8 @@ fn wrong_usage_is_one_line() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn what_is_no_node_fails_with_its_own_exception() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let notebook = "{\"cells\": [{\"execution_count\": null}], \"nbformat\": 4}";
     thread::scope(|scope| {
@@ -108,10 +102,8 @@ fn what_is_no_node_fails_with_its_own_exception() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_exit_code_says_how_it_went() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let port = changed(GOOD, "- class Node:\n+ PORT = 8000\n+ class Node:", "port");
     for (name, code) in [("Jane Doe.py", GOOD), ("--good.py", GOOD), ("port.py", &port)] {
@@ -133,7 +125,7 @@ fn the_exit_code_says_how_it_went() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn heartbeats_without_a_pause_are_judged_too() {
     let dir = TempDir::new();
     file(&dir, "calls.py", CALLS);
@@ -143,11 +135,12 @@ fn heartbeats_without_a_pause_are_judged_too() {
 #[cfg(target_os = "linux")] // the processes are read from /proc
 mod killed {
     use std::path::Path;
-    use std::process::{Command, Stdio};
+    use std::process::Stdio;
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::common::{PATIENCE, free_port, program};
+    use crate::common::{PATIENCE, free_port};
+    use crate::exam::client;
 
     /// The processes that have this file in their command line, but for this one.
     fn processes(file: &Path, but: u32) -> Vec<String> {
@@ -168,11 +161,8 @@ mod killed {
     }
 
     #[test]
-    #[ignore = "long"]
+    #[ignore = "long, needs python3"]
     fn a_killed_cluster_leaves_nothing_behind() {
-        if !there_is("python3") {
-            return;
-        }
         // Each node writes that it runs, into a file beside its own copy.
         let runs = "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
         let has_a_child = format!(
@@ -182,7 +172,7 @@ mod killed {
         for (change, count) in [(runs, 3), (&has_a_child, 6)] {
             let (dir, temporary) = (TempDir::new(), TempDir::new());
             let file = file(&dir, "node.py", &changed(GOOD, change, "child"));
-            let mut command = Command::new(program("client"));
+            let mut command = client();
             command
                 .args(["cluster", "--http-base", &free_port().to_string()])
                 .arg(&file)

@@ -6,9 +6,8 @@ use std::process::{Command, Output, Stdio};
 
 use raft_lab::text::random::Random;
 
-use super::{GOOD, Variant, each, good, variants};
-use crate::common::installed::there_is;
-use crate::common::{TempDir, program};
+use super::{GOOD, Variant, client, each, good, variants};
+use crate::common::TempDir;
 
 /// Ways to wait, as Python that waits for 5 s and then prints.
 const WAYS: &str = include_str!("waits.txt");
@@ -41,8 +40,8 @@ const EACH: usize = 4;
 /// How many clients run side by side.
 const JOBS: usize = 3;
 
-fn client(file: &str) -> Command {
-    let mut command = Command::new(program("client"));
+fn play_command(file: &str) -> Command {
+    let mut command = client();
     command.args(["play", file, "-"]);
     command
 }
@@ -60,7 +59,7 @@ pub fn play(code: &str, story: &str, is_plain: bool) -> String {
     let file = folder.path().join("node_JaneDoe.py");
     fs::write(&file, code).unwrap();
     fs::write(folder.path().join("beside.py"), BESIDE).unwrap();
-    let mut client = client(&file.display().to_string());
+    let mut client = play_command(&file.display().to_string());
     if is_plain {
         client.env("HELD_PLAIN", "1");
     }
@@ -70,11 +69,8 @@ pub fn play(code: &str, story: &str, is_plain: bool) -> String {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn each_way_to_wait_is_held_or_named() {
-    if !there_is("python3") {
-        return;
-    }
     let (held, named) = WAYS.split_once("\n==== named\n").unwrap();
     let ways = |part: &'static str| {
         let ways = part.split("\n== ").skip(1).map(|way| way.split_once('\n').unwrap());
@@ -103,9 +99,6 @@ fn each_way_to_wait_is_held_or_named() {
 }
 
 fn plays_again(nodes: &[Variant], times: usize, is_plain: bool) {
-    if !there_is("python3") {
-        return;
-    }
     let wrong = each(nodes, JOBS, |node| {
         let first = play(&node.code, STORY, is_plain);
         assert!(first.contains(" story lab 3\n"), "{}: {first}", node.name);
@@ -126,12 +119,13 @@ fn named(names: &[&str]) -> Vec<Variant> {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_same_story_gives_the_same_run() {
     plays_again(&named(&["good"]), 2, false);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn the_same_story_gives_the_same_run_with_many_nodes() {
     let first = Random::from_os().below(EACH as u64) as usize;
     println!("each node number {EACH}, from {first} on");
@@ -140,16 +134,14 @@ fn the_same_story_gives_the_same_run_with_many_nodes() {
 
 /// Without a fork after loading, and without Linux's own ways to wait for files.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn nodes_are_held_in_the_ways_of_macos_too() {
     plays_again(&named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]), 2, true);
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_story_says_what_a_students_node_cannot_do() {
-    if !there_is("python3") {
-        return;
-    }
     for (story, why) in [
         ("lab 3\nsnapshot 1", "line 2, \"snapshot 1\": not possible with Python nodes: they have no snapshots"),
         ("lab 3\nread 1", "no call for reading"),
@@ -176,10 +168,8 @@ see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 vote
 
 /// Ways of Python that a student may use, each with what the node must print then.
 #[test]
+#[ignore = "needs python3"]
 fn what_python_allows_a_held_node_may_do() {
-    if !there_is("python3") {
-        return;
-    }
     let server = "import sys, threading, time, socket
 from xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 server = SimpleXMLRPCServer(('0.0.0.0', 1234), logRequests=False)\nserver.register_function(lambda: 7, 'seven')
@@ -237,10 +227,8 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
 
 /// Before Python 3.10, `except socket.timeout` does not catch the `TimeoutError` of the system, which has a number.
 #[test]
+#[ignore = "needs python3"]
 fn a_lost_message_raises_the_exception_of_a_real_socket() {
-    if !there_is("python3") {
-        return;
-    }
     let prints =
         "            except OSError as error:\n                print(isinstance(error, socket.timeout), error)\n";
     let code = GOOD.replace("import random", "import socket, random");
@@ -251,10 +239,8 @@ fn a_lost_message_raises_the_exception_of_a_real_socket() {
 
 /// The count does not depend on the machine.
 #[test]
+#[ignore = "needs python3"]
 fn a_loop_that_only_waits_makes_few_passes() {
-    if !there_is("python3") {
-        return;
-    }
     // An attribute of a module does not count as a variable.
     let head = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
@@ -266,10 +252,8 @@ threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).sta
 
 /// Its server looks for calls only now and then.
 #[test]
+#[ignore = "needs python3"]
 fn a_node_has_a_moment_to_answer() {
-    if !there_is("python3") {
-        return;
-    }
     let polls = GOOD.replace(
         "        server.serve_forever()",
         "        server.timeout = 0\n        while True: server.handle_request(); time.sleep(0.05)",
@@ -283,10 +267,8 @@ vote 2 1 2";
 
 /// A node that sends or prints without end, or has a thousand calls under way, ends the story and not the machine.
 #[test]
+#[ignore = "needs python3"]
 fn a_node_without_measure_meets_a_limit_that_is_named() {
-    if !there_is("python3") {
-        return;
-    }
     let calls = "from threading import Thread\nfrom xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=server.serve_forever).start()\ntime.sleep(1)\n";
     for (body, why) in [
@@ -304,7 +286,7 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
 
 /// However a client ends, its nodes end with it.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
 fn a_killed_client_leaves_no_python() {
     use std::time::{Duration, Instant};
@@ -312,9 +294,6 @@ fn a_killed_client_leaves_no_python() {
 
     use super::exam;
 
-    if !there_is("python3") {
-        return;
-    }
     let seed = Random::from_os().next_u64();
     println!("seed {seed}");
     let mut random = Random::from_seed(seed);
@@ -324,7 +303,7 @@ fn a_killed_client_leaves_no_python() {
     fs::write(&file, &node.code).unwrap();
     let kills = env::var("KILLS").map_or(40, |kills| kills.parse().unwrap());
     for kill in 0..kills {
-        let mut client = client(&file.display().to_string());
+        let mut client = play_command(&file.display().to_string());
         if kill % 2 == 1 {
             client = exam();
             client.arg(&file);

@@ -4,7 +4,6 @@ use std::fs;
 
 use super::{GOOD, Variant, changed, each, exam, good, judge, output, variant, venv_with};
 use crate::common::TempDir;
-use crate::common::installed::there_is;
 use crate::common::played::text;
 
 fn good_with(name: &'static str, change: &str) -> Variant {
@@ -12,11 +11,8 @@ fn good_with(name: &'static str, change: &str) -> Variant {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn the_report_names_the_cause() {
-    if !there_is("python3") {
-        return;
-    }
     let heartbeat_with_term = good("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
     let prints = "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
     let cases = [
@@ -48,10 +44,8 @@ fn the_report_names_the_cause() {
 
 /// A virtual environment has the package, so the file runs here, but not in the lab's container.
 #[test]
+#[ignore = "needs python3"]
 fn an_installed_package_is_named() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let bin = venv_with(&dir, "colors.py", "");
     fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();

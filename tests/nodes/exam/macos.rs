@@ -7,8 +7,7 @@ use std::process::Command;
 
 use super::cluster::Live;
 use super::held::{play, tell};
-use super::{output, venv_with};
-use crate::common::installed::there_is;
+use super::{client, output, venv_with};
 use crate::common::played::text;
 use crate::common::{TempDir, program};
 
@@ -25,21 +24,16 @@ def call():
 
 #[track_caller]
 fn assert_prints(code: &str, line: &str) {
-    if there_is("python3") {
-        let printed = play(&format!("{HEAD}{code}\n"), "lab 3\nrun 4s", false);
-        assert!(printed.contains(&format!("node_1 prints {line}\n")), "{printed}");
-    }
+    let printed = play(&format!("{HEAD}{code}\n"), "lab 3\nrun 4s", false);
+    assert!(printed.contains(&format!("node_1 prints {line}\n")), "{printed}");
 }
 
 /// Checks both a held node and one that runs in real time. The client gets these environment variables.
 #[track_caller]
 fn assert_both_print(code: &str, variables: &[(&str, &Path)], line: &str) {
-    if !there_is("python3") {
-        return;
-    }
     let (dir, code) = (TempDir::new(), format!("{HEAD}{code}\n"));
     fs::write(dir.path().join("node.py"), &code).unwrap();
-    let mut client = Command::new(program("client"));
+    let mut client = client();
     client.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
     let played = tell(&mut client, "lab 3\nrun 1s");
     assert!(text(&played.stdout).contains(&format!("node_1 prints {line}\n")), "{played:?}");
@@ -48,6 +42,7 @@ fn assert_both_print(code: &str, variables: &[(&str, &Path)], line: &str) {
 
 /// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
 #[test]
+#[ignore = "needs python3"]
 fn a_connection_stays_open_until_it_is_accepted_and_no_longer() {
     let code = "def inodes():
     for file in range(99):
@@ -84,6 +79,7 @@ _socket.socketpair = socketpair
 ";
 
 #[test]
+#[ignore = "needs python3"]
 fn a_burst_of_the_largest_datagrams_arrives_in_order() {
     let code = "sock = socket.socket(type=socket.SOCK_DGRAM); sock.bind(('', 99)); sock.settimeout(1)
 sent = [bytes([number]) * size for number, size in enumerate([65507, 0, 3000] * 10)]
@@ -93,6 +89,7 @@ print([sock.recv(70000) for _ in sent] == sent)";
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_long_message_arrives_in_one_piece() {
     let code = "listener = listen()\ncall().send(bytes(60000))\nprint(len(listener.accept()[0].recv(70000)))";
     assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
@@ -100,6 +97,7 @@ fn a_long_message_arrives_in_one_piece() {
 
 /// After the peer's last byte, macOS answers `SHUT_RD` and `SHUT_RDWR` with `ENOTCONN`.
 #[test]
+#[ignore = "needs python3"]
 fn a_connection_can_be_shut_down_after_its_peer() {
     let code = "def shutdown(self, how):
     if how != socket.SHUT_WR: raise OSError(errno.ENOTCONN, 'Socket is not connected')
@@ -115,10 +113,8 @@ print(caller.recv(1))";
 
 /// Some builds of Python for macOS lack `select.poll`.
 #[test]
+#[ignore = "needs python3"]
 fn the_exam_loads_without_poll() {
-    if !there_is("python3") {
-        return;
-    }
     let code = "import select; vars(select).pop('poll', None); from held import node; node.load()";
     let mut python = Command::new("python3");
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
@@ -128,10 +124,8 @@ fn the_exam_loads_without_poll() {
 
 /// A shell on macOS has a soft limit of 256 open files.
 #[test]
+#[ignore = "needs python3"]
 fn a_node_may_keep_many_connections_open() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let code = "listener = listen()
 print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for _ in range(100)]), 'are open')";
@@ -144,10 +138,8 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
 
 /// On macOS `multiprocessing` starts a new Python by default, which cannot run a lambda.
 #[test]
+#[ignore = "needs python3"]
 fn multiprocessing_forks_by_default() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let spawns = "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
     let bin = venv_with(&dir, "macos.pth", spawns);
@@ -160,12 +152,14 @@ multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)"
 
 /// On macOS `urllib` asks the system for proxies if the environment has no such setting.
 #[test]
+#[ignore = "needs python3"]
 fn urllib_uses_no_proxy() {
     assert_both_print("import urllib.request\nprint(urllib.request.getproxies_environment())", &[], "{'no': '*'}");
 }
 
 /// On macOS `TMPDIR` is a long path through a symbolic link, and the path of a socket has at most 104 bytes.
 #[test]
+#[ignore = "needs python3"]
 fn each_node_has_its_own_temporary_directory() {
     let dir = TempDir::new();
     let (long, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
@@ -179,10 +173,8 @@ print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
 
 /// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default.
 #[test]
+#[ignore = "needs python3"]
 fn a_node_in_real_time_can_send_the_largest_datagram() {
-    if !there_is("python3") {
-        return;
-    }
     let code =
         "sock = socket.socket(type=socket.SOCK_DGRAM); sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 9216)
 sock.bind(('', 99)); sock.sendto(bytes(65507), ('localhost', 99))
@@ -192,16 +184,16 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
 
 /// On macOS each node is a new Python, which must not compile the exam's modules again.
 #[test]
+#[ignore = "needs python3"]
 fn only_the_modules_of_the_exam_are_cached() {
-    if there_is("python3") {
-        let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
-        let printed = play(code, "lab 3", true);
-        assert!(printed.contains("node_1 prints True True\n"), "{printed}");
-    }
+    let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
+    let printed = play(code, "lab 3", true);
+    assert!(printed.contains("node_1 prints True True\n"), "{printed}");
 }
 
 /// Without `TZ` a node would use the machine's time zone, which on a laptop is rarely UTC.
 #[test]
+#[ignore = "needs python3"]
 fn a_held_node_lives_in_utc() {
     assert_prints("print('TZ' in os.environ, time.strftime('%H:%M %Z'))", "True 08:00 UTC");
 }

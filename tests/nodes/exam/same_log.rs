@@ -1,7 +1,6 @@
 //! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
 
 use super::{GOOD, Variant, changed, good, judge};
-use crate::common::installed::there_is;
 
 /// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
 const DROPS: [&str; 2] = [
@@ -30,9 +29,6 @@ Thread(target=lambda: keep([]), daemon=True).start()",
 ];
 
 fn nodes_are_told_apart(logs: &[(&'static str, &'static str, &str, &str)]) {
-    if !there_is("python3") {
-        return;
-    }
     let nodes = logs.iter().flat_map(|(keeps, drops, log, store)| {
         let store = format!("{log}\ndef store(text):\n    {store}\nclass Node:");
         let code = |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &store);
@@ -49,12 +45,13 @@ fn nodes_are_told_apart(logs: &[(&'static str, &'static str, &str, &str)]) {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_follower_that_drops_a_string_is_caught() {
     nodes_are_told_apart(&LOGS[..1]);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs python3"]
 fn a_string_is_found_in_each_kind_of_log() {
     nodes_are_told_apart(&LOGS[1..]);
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use super::{GOOD, exam, output};
 use crate::common::TempDir;
-use crate::common::installed::there_is;
 use crate::common::played::text;
 
 const MARK: &str = "\u{feff}";
@@ -29,10 +28,8 @@ fn judged(dir: &TempDir, table: &str, what: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn each_student_has_a_row() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let helper = "print('no node')\n";
     write(
@@ -86,10 +83,8 @@ fn each_student_has_a_row() {
 
 /// Canvas renames all files, and puts them into one folder.
 #[test]
+#[ignore = "needs python3"]
 fn a_renamed_file_is_tested_and_an_archive_has_a_row() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     write(dir.path(), &[("in/ben_2_node.py.txt", GOOD), ("in/cem_3_lab.ZIP", "PK"), ("in/dora_4_report.txt", GOOD)]);
     let rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
@@ -105,10 +100,8 @@ fn a_renamed_file_is_tested_and_an_archive_has_a_row() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_newest_check_has_the_last_column_and_both_forms_of_the_table_are_replaced() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     let table = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
     let run = |only| output(exam().current_dir(dir.path()).args(["--only", only, "--csv", "grades.csv", "a.zip"]));
@@ -129,10 +122,8 @@ fn the_newest_check_has_the_last_column_and_both_forms_of_the_table_are_replaced
 
 /// Excel takes a table for UTF-8 only if it begins with a byte order mark.
 #[test]
+#[ignore = "needs python3"]
 fn a_spreadsheet_reads_each_name_right() {
-    if !there_is("python3") {
-        return;
-    }
     let dir = TempDir::new();
     write(dir.path(), &[("Jörg.py", GOOD)]);
     let table = "file,starts,ok,findings\r\nJörg.py,ok,1,\r\n";

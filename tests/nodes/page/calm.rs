@@ -31,9 +31,9 @@ fn nothing_has_moved(browser: &Browser, since: &str) {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn nothing_that_can_be_clicked_moves_by_itself() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let mut lab = Lab::start_with(5, &CALM);
     lab.wait_for_leader();
     let web = Web::start(&lab, &[]);
@@ -69,9 +69,9 @@ fn nothing_that_can_be_clicked_moves_by_itself() {
 
 /// The lines move by themselves, but not under a pointer that moves: what it aims at would be gone.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn lines_and_entries_wait_while_somebody_aims_at_them() {
-    let Some((_lab, _web, browser)) = open_page() else { return };
+    let (_lab, _web, browser) = open_page();
     send(&browser, "before");
     browser.wait(&committed("before", 3));
     browser.run(
@@ -91,9 +91,9 @@ fn lines_and_entries_wait_while_somebody_aims_at_them() {
 
 /// Chromium cancels all requests when a container starts or stops (`ERR_NETWORK_CHANGED`).
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
-    let Some((_lab, web, browser)) = open_page() else { return };
+    let (_lab, web, browser) = open_page();
     let files = "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
     assert_eq!(browser.value(files), "2");
     for (blocked, page) in [
@@ -124,9 +124,9 @@ const NEWS: &str = "const real = fetch;
     };";
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn news_that_fail_are_named_and_the_page_goes_on() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     browser.run_first(&format!("{NEWS} globalThis.change = news => news;"));
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
@@ -149,9 +149,9 @@ fn news_that_fail_are_named_and_the_page_goes_on() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_link_to_a_moment_opens_there_once_its_lines_have_come_or_says_that_they_are_not_here() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     // The second half comes when the test says so.
     browser.run_first(&format!(
         "{NEWS} let rest = null;
@@ -203,9 +203,9 @@ fn a_link_to_a_moment_opens_there_once_its_lines_have_come_or_says_that_they_are
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     browser.run_first(&format!("{NEWS} globalThis.change = news => news;"));
     let mut lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
@@ -239,9 +239,9 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
 
 /// Safari throws at more than 100 changes of the address in 30 s.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     browser.run_first(
         "globalThis.left = 100;
          for (const name of ['replaceState', 'pushState']) {
@@ -274,9 +274,9 @@ fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn strings_from_right_to_left_keep_their_order_and_no_translator_touches_a_line() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let (log, page) = (folder.path().join("run.log"), folder.path().join("run.html"));
     let strings = "put \"k\" \"אלף\" \"בית\"";

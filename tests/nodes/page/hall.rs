@@ -28,9 +28,9 @@ pub const NEXT: &str = "
     return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))));";
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_story() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let (_client, url) = Client::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait("document.querySelector('#menu a')");

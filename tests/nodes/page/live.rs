@@ -32,9 +32,9 @@ fn has_in_order(text: &str, parts: &[&str]) {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
-    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    let (mut lab, _web, browser) = open_page_of(&PATIENT);
     let old = leader(&browser);
     click(&browser, &format!("node_{old}: leader"));
     is_readable(&browser);
@@ -97,9 +97,9 @@ fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
 
 /// The logs come from stories, so they are the same each time.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_replay_names_its_last_event_and_has_its_steps() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let led = "lab 3\ntimer 1\ndeliver\n";
     let split = "lab 3 pre-vote=off\ntimer 1\ndeliver\npartition 1 | 2 3\ntimer 2\ntimer 3\ndeliver\n";
@@ -201,9 +201,9 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn the_time_since_a_crash_does_not_begin_when_the_page_opens() {
-    let Some((mut lab, web, browser)) = open_page() else { return };
+    let (mut lab, web, browser) = open_page();
     (1..=3).for_each(|node| lab.kill(node));
     let seconds = "Number(/down ([\\d.]+) s/.exec(document.querySelector('[data-node=\"3\"]').ariaLabel)[1])";
     browser.wait(&format!("{seconds} >= 4"));
@@ -215,9 +215,9 @@ fn the_time_since_a_crash_does_not_begin_when_the_page_opens() {
 
 /// `:has()` made the browser match every element again at each change: 400 ms of each second on a slow machine.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn an_idle_page_changes_only_the_timers_of_its_nodes() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     // Without heartbeats no line comes.
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
     let web = Web::start(&lab, &[]);
@@ -235,9 +235,9 @@ fn an_idle_page_changes_only_the_timers_of_its_nodes() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn under_load_the_page_skips_lines_says_so_and_accuses_nobody() {
-    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    let (mut lab, _web, browser) = open_page_of(&PATIENT);
     flood(&lab, 0..10_000);
     // An election among the skipped lines.
     let old = lab.wait_for_leader();

@@ -54,8 +54,9 @@ fn stops_with(browser: &Browser, words: &str) {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#start");
     assert!(browser.value(STORY).contains("Click Run to let time pass"));
     assert_eq!(browser.value("document.querySelector('#other').hidden"), "true", "there is no run to go back to");
@@ -93,9 +94,9 @@ fn the_first_minute_each_message_waits_for_a_click_and_the_browser_goes_back() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_story_is_played_by_keyboard_alone_and_its_question_does_not_give_the_answer_away() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let story = "#%23+All+stand.;lab+3+pre-vote=off;timer+1;timer+2;timer+3;?+Who+wins%3F+|+nobody+yet+|+node_1+|+all;\
                  deliver;%23+Each+has+voted+for+itself.;timer+3;deliver";
     let _client = open_story(&browser, story);
@@ -147,9 +148,9 @@ fn a_story_is_played_by_keyboard_alone_and_its_question_does_not_give_the_answer
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins_another_story() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     browser.size(360, 740);
     let _client = open_story(&browser, "#figure8");
     browser.run("document.querySelector('#speed').value = 'real'");
@@ -209,9 +210,9 @@ fn figure_8_is_read_on_a_phone_with_the_words_beside_the_ring_and_what_if_begins
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn the_exercises_of_the_course_stop_where_it_asks_for_a_screenshot() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#start");
     // Each node: its role and term, and its strings. Those that are not committed are in brackets.
     let logs = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
@@ -259,9 +260,9 @@ fn the_exercises_of_the_course_stop_where_it_asks_for_a_screenshot() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn the_judge_waits_until_the_reader_asks_and_then_shows_the_lines() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#wrong-1");
     assert_eq!(
         browser.value("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"),
@@ -277,8 +278,9 @@ fn the_judge_waits_until_the_reader_asks_and_then_shows_the_lines() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_level_counts_the_moves_and_keeps_what_was_reached() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#levels");
     let verdict = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
     click(&browser, "4. Twins");
@@ -319,9 +321,9 @@ fn a_level_counts_the_moves_and_keeps_what_was_reached() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_link_that_is_wrong_says_where_and_no_text_of_a_link_is_markup() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#lab+3;timer+1;frobnicate;timer+2");
     browser.wait(&format!("{STORY}.includes('line 3, \"frobnicate\": unknown command')"));
     // What stands before it is there, and goes on.
@@ -347,8 +349,9 @@ fn a_link_that_is_wrong_says_where_and_no_text_of_a_link_is_markup() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_claim_is_a_tick_or_a_cross_and_leads_to_the_line_that_decides_it() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let append = "append+1+a;deliver;".repeat(4);
     let claims = "see+1:+LEADER+STATE;never+1:+LEADER+STATE";
     let _client = open_story(&browser, &format!("#lab+3;timer+1;deliver;{append}{claims};timer+1;drop+1~2"));
@@ -385,8 +388,9 @@ fn a_claim_is_a_tick_or_a_cross_and_leads_to_the_line_that_decides_it() {
 
 /// It sends Page Down and Page Up.
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_presenters_remote_goes_through_a_story_and_its_end_is_the_end() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = open_story(&browser, "#story.lab.3.._23.One..timer.1.._23.Two..deliver.1-to-2");
     browser.run("document.querySelector('#speed').value = 'real'");
     stops_with(&browser, "One");
@@ -413,8 +417,9 @@ fn a_presenters_remote_goes_through_a_story_and_its_end_is_the_end() {
 
 /// A link goes through chats, wikis and mail programs. Those of an earlier version are decoded as they were then, once.
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_link_opens_its_story_however_it_was_pasted_and_so_does_an_old_one() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let story = "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\nappend 1 \"it's 100% (mine); a~b ü%3B\"\n# node_1 leads: is *->2 a-to-b?";
     let (folder, port) = (TempDir::new(), free_port().to_string());
     let file = folder.path().join("story.txt");
@@ -445,9 +450,9 @@ fn a_link_opens_its_story_however_it_was_pasted_and_so_does_an_old_one() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn one_click_leads_from_the_live_run_to_a_story_and_one_back() {
-    let Some((_lab, web, browser)) = open_page() else { return };
+    let (_lab, web, browser) = open_page();
     let mode = |mode: &str| format!("globalThis.Page?.run && document.querySelector('#mode').textContent === '{mode}'");
     click(&browser, "Play it yourself");
     browser.wait(&format!("globalThis.Page?.run && {STORY}.includes('Click Run to let time pass')"));

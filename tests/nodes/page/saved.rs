@@ -5,9 +5,9 @@ use raft_lab::event::mark::Mark;
 use super::*;
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_saved_run_opens_from_the_disk_and_shows_the_same_and_so_does_a_replay() {
-    let Some((lab, web, browser)) = open_page() else { return };
+    let (lab, web, browser) = open_page();
     send(&browser, "kept </script><script>alert(1)</script>");
     browser.wait(&committed("kept", 3));
     browser.wait("document.querySelector('#verdict').className.includes('good')");
@@ -43,8 +43,9 @@ fn a_saved_run_opens_from_the_disk_and_shows_the_same_and_so_does_a_replay() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_log_with_two_runs_is_named_so_and_its_page_says_that_it_needs_scripts() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let (log, page) = (folder.path().join("run.log"), folder.path().join("run.html"));
     let runs = [include_str!("../logs/lab.log"), include_str!("../../../client/wrong/two-votes.log")];
@@ -67,9 +68,9 @@ fn a_log_with_two_runs_is_named_so_and_its_page_says_that_it_needs_scripts() {
 /// A saved run is opened at a moment. And a page without any line gets one that names a node without lines, and then
 /// others, while somebody scrolls.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_page_that_knows_nothing_yet_draws_nothing_wrong() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let log = folder.path().join("run.log");
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
@@ -116,9 +117,9 @@ fn a_page_that_knows_nothing_yet_draws_nothing_wrong() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn two_votes_in_a_term_make_the_page_red_and_both_lines_are_in_the_ladder() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let log = Path::new(env!("CARGO_MANIFEST_DIR")).join("client/wrong/two-votes.log");
     let text = fs::read_to_string(&log).unwrap();
     let line = |what: &str| {
@@ -148,9 +149,9 @@ fn two_votes_in_a_term_make_the_page_red_and_both_lines_are_in_the_ladder() {
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_run_of_five_nodes_fits_a_laptop_and_its_lines_are_shown_and_explained_as_they_are() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let (log, columns) = (folder.path().join("run.log"), folder.path().join("run.html"));
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", "\"x  x\"")).unwrap();
@@ -189,9 +190,9 @@ fn a_run_of_five_nodes_fits_a_laptop_and_its_lines_are_shown_and_explained_as_th
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn a_node_whose_name_does_not_resolve_is_unreachable_and_may_be_running() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let start = |node| format!("12:00:00.000 node_{node} t0  FOLLOWER  START      node_{node} of 3, x, new disk\n");
     let offline = "12:00:01.000 node_1 t0  FOLLOWER  PEER       node_2 offline: 10.0.0.2:1: connection refused\n\

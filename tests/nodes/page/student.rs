@@ -2,7 +2,7 @@
 
 use super::play::{STORY, signs};
 use super::*;
-use crate::common::installed::there_is;
+use crate::common::installed::require;
 
 /// A string that only node_2 takes, and node_2 votes for two candidates. `line(node, text, members)` is a line.
 const RUN: &str = r#"
@@ -35,9 +35,9 @@ const RUN: &str = r#"
 "#;
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn calls_show_who_took_a_string_and_a_mistake_comes_with_a_question() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let folder = TempDir::new();
     let (log, page) = (folder.path().join("run.log"), folder.path().join("run.html"));
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
@@ -77,8 +77,10 @@ fn calls_show_who_took_a_string_and_a_mistake_comes_with_a_question() {
 
 /// The student's file as three nodes whose time stands still.
 #[test]
+#[ignore = "needs chromedriver and python3"]
 fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
-    let Some(browser) = Browser::start().filter(|_| there_is("python3")) else { return };
+    require("python3");
+    let browser = Browser::start();
     let good = include_str!("../exam/good.py");
     let folder = TempDir::new();
     let file = folder.path().join("node_JaneDoe.py");

@@ -102,8 +102,9 @@ fn random_story(seed: u64) -> String {
 
 /// `WHY_SEEDS=1000` checks more stories.
 #[test]
+#[ignore = "needs chromedriver"]
 fn each_claim_of_the_sentence_is_true_of_the_nodes() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#start");
     browser.run(include_str!("why.js"));
     for seed in 0..env::var("WHY_SEEDS").map_or(STORIES, |count| count.parse().unwrap()) {
@@ -115,9 +116,9 @@ fn each_claim_of_the_sentence_is_true_of_the_nodes() {
 
 /// Only real nodes and clients get into these situations.
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs chromedriver"]
 fn the_live_page_explains_held_messages_a_retry_and_a_stale_log() {
-    let Some((mut lab, _web, browser)) = open_page_of(&PATIENT) else { return };
+    let (mut lab, _web, browser) = open_page_of(&PATIENT);
     let old = lab.wait_for_leader();
     let (a, b) = (old % 3 + 1, (old + 1) % 3 + 1);
     // The field takes the longest string, and the server rejects a longer one.
@@ -156,8 +157,9 @@ fn the_live_page_explains_held_messages_a_retry_and_a_stale_log() {
 
 /// Task 1 of the key/value assignment.
 #[test]
+#[ignore = "needs chromedriver"]
 fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#story.lab.5.pre-vote_3Doff..timer.1..deliver");
     let (string, node) = ("document.querySelector('#pane-play input')", "document.querySelector('#pane-play select')");
     browser.run(&format!("{node}.value = 2; {node}.dispatchEvent(new Event('change'))"));
