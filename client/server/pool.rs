@@ -64,9 +64,8 @@ mod tests {
     #[test]
     fn full_pool_evicts_least_recently_used() {
         let idle = Pool::default();
-        (0..2 * MAX_IDLE).for_each(|_| idle.put("seldom"));
-        idle.put("often");
-        assert_eq!(idle.take(|kind| *kind == "often"), Some("often"));
-        assert_eq!(idle.0.lock().unwrap().len(), MAX_IDLE - 1);
+        (0..=MAX_IDLE).for_each(|item| idle.put(item));
+        assert_eq!(*idle.0.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
+        assert_eq!(idle.take(|item| *item < 5), Some(4));
     }
 }

@@ -177,6 +177,10 @@ mod tests {
         queue.push(1);
         let other = queue.clone();
         let writer = thread::spawn(move || other.push(2));
+        while queue.lock().blocked_writers == 0 {
+            assert!(!writer.is_finished(), "the writer did not wait");
+            thread::yield_now();
+        }
         let mut out = Vec::new();
         while out.len() < 2 {
             assert!(queue.take_all(&mut out, Some(Instant::now() + Duration::from_secs(10))));

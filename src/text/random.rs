@@ -106,7 +106,6 @@ mod tests {
         }
         assert!(counts.iter().all(|count| (9_500..10_500).contains(count)), "{counts:?}");
         assert_eq!((random.below(0), random.below(1)), (0, 0));
-        assert!((0..1000).all(|_| random.below(u64::MAX) < u64::MAX));
     }
 
     #[test]

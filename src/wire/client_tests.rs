@@ -77,9 +77,11 @@ const ANSWERS: &[&str] = &[
 /// The other tests use only the examples above, so each kind of line needs one. `ROWS` lists the keywords of all kinds.
 #[test]
 fn every_kind_of_line_has_an_example() {
-    for (line_kinds, examples) in [(Request::ROWS, REQUESTS), (Answer::ROWS, ANSWERS)] {
-        for kind in line_kinds {
-            assert!(*kind == "help" || examples.iter().any(|line| line.starts_with(kind)), "{kind}");
+    let requests: Vec<_> = REQUESTS.iter().map(|line| Request::decode(line).unwrap().keywords()).collect();
+    let answers: Vec<_> = ANSWERS.iter().map(|line| Answer::decode(line).unwrap().keywords()).collect();
+    for (kinds, kinds_of_examples) in [(Request::ROWS, requests), (Answer::ROWS, answers)] {
+        for kind in kinds {
+            assert!(*kind == "help" || kinds_of_examples.contains(kind), "{kind:?}");
         }
     }
 }

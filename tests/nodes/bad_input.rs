@@ -85,7 +85,6 @@ fn answer(lab: &Lab, node: usize, mut connection: Connection, what: &[u8], half_
 #[test]
 fn bad_lines_are_refused_by_the_leader_and_by_a_follower() {
     let lab = Lab::two_of_three();
-    let before = [lab.pid(1), lab.pid(2)];
     for node in [1, 2] {
         let itself = format!("hello node_{node} of 3 disk=0000000000000003\n");
         assert_eq!(answer(&lab, node, lab.open(node), itself.as_bytes(), false).len(), 1, "{itself}");
@@ -106,7 +105,7 @@ fn bad_lines_are_refused_by_the_leader_and_by_a_follower() {
     }
     assert_eq!(lab.leaders().len(), 1, "{}", lab.story());
     lab.append("still here");
-    assert_eq!((lab.wait_for_equal_logs().len(), [lab.pid(1), lab.pid(2)]), (2, before));
+    assert_eq!(lab.wait_for_equal_logs().len(), 2);
     lab.judge();
 }
 

@@ -196,9 +196,7 @@ impl Weather {
         }
         thread::sleep(random.duration(Duration::ZERO, Duration::from_millis(1000)));
         for node in 1..=3 {
-            if let Some(status) = lab.ended(node) {
-                assert_eq!(status.code(), Some(137), "node {node} has ended, and not by order: {:?}", lab.errors(node));
-            }
+            reap(lab, node);
             if !lab.runs(node) && random.below(4) > 0 {
                 lab.start_node(node);
             } else if lab.runs(node) && random.below(3) == 0 && self.away[node - 1] < Instant::now() {
@@ -239,12 +237,19 @@ fn order(lab: &Lab, node: usize, fault: &str) -> bool {
     !answer.is_empty()
 }
 
+/// Collects a node that has exited. Only the fault `crash` may have caused that.
+fn reap(lab: &mut Lab, node: usize) {
+    if let Some(status) = lab.ended(node) {
+        assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", lab.errors(node));
+    }
+}
+
 /// Revives dead nodes, and waits until all are back and healed.
 fn heal(lab: &mut Lab) {
     let deadline = Instant::now() + PATIENCE;
     for node in 1..=3 {
         while !order(lab, node, "heal") {
-            lab.ended(node);
+            reap(lab, node);
             if !lab.runs(node) {
                 lab.start_node(node);
             }
@@ -257,6 +262,7 @@ fn heal(lab: &mut Lab) {
 /// Waits a little, then kills a node, two, or all, and revives some dead ones.
 fn one_blow(lab: &mut Lab, random: &mut Random) {
     thread::sleep(random.duration(Duration::from_millis(50), Duration::from_millis(1500)));
+    (1..=3).for_each(|node| reap(lab, node));
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][random.below(10) as usize] {
         let running = lab.running();
         if !running.is_empty() {

@@ -64,7 +64,7 @@ fn many_clients_share_their_syncs() {
         assert!(syncs * 4 < entries, "{syncs} syncs for {entries} entries\n{}", lab.story());
         let written = after.entries.zip(before.entries).map(|(after, before)| after - before);
         assert_eq!(written, Some(entries), "each is written once\n{}", lab.story());
-        let bytes = after.sent_bytes.unwrap_or_default() - before.sent_bytes.unwrap_or_default();
+        let bytes = after.sent_bytes.unwrap() - before.sent_bytes.unwrap();
         let sent = after.sent - before.sent;
         println!("  {sent} messages, {bytes} bytes: {:.1} an entry", bytes as f64 / entries as f64);
         assert!(sent < entries, "{sent} messages for {entries} entries\n{}", lab.story());

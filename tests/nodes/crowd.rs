@@ -29,7 +29,8 @@ fn a_thousand_long_lines_without_an_end() {
     start_with_files(&mut lab, 1, "hard");
     lab.wait_for_leader();
     let before = proc_figure(&lab, 1, "VmRSS");
-    let wanted = open_files_limit().saturating_sub(1000).clamp(100, 1000);
+    let wanted = 1000;
+    require_open_files(wanted);
     let piece = format!("append \"{}", "x".repeat(500_000));
     let mut held = Vec::new();
     for _ in 0..wanted {
@@ -143,8 +144,9 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
     }
     let terms = lab.leaders();
     let (end, pages, refused) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
-    let (mut waits, mut largest, mut ours) = (Vec::new(), 0, Vec::new());
+    let (mut waits, mut largest) = (Vec::new(), 0);
     thread::scope(|scope| {
+        let mut threads = Vec::new();
         for reader in 0..readers {
             let (lab, end, pages, refused) = (&lab, &end, &pages, &refused);
             let read = move || {
@@ -167,9 +169,7 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
                 }
                 Some(())
             };
-            if thread::Builder::new().stack_size(128 * 1024).spawn_scoped(scope, read).is_err() {
-                lab.fail("no thread for a reader");
-            }
+            threads.push(thread::Builder::new().stack_size(128 * 1024).spawn_scoped(scope, read).unwrap());
         }
         let began = Instant::now();
         let mut questioner = lab.open(leader);
@@ -178,11 +178,12 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
             let answer = ask(&mut questioner, "status");
             assert!(answer.starts_with("status node="), "{answer}");
             waits.push(asked.elapsed());
-            ours.push(pages.load(Ordering::Relaxed));
             largest = proc_figure(&lab, leader, "VmRSS").max(largest);
             thread::sleep(Duration::from_millis(20));
         }
         end.store(true, Ordering::Relaxed);
+        let disconnected = threads.into_iter().map(|thread| thread.join().unwrap()).filter(Option::is_none).count();
+        assert_eq!(disconnected, 0, "readers lost their connections");
     });
     waits.sort();
     let (median, longest) = (waits[waits.len() / 2], waits[waits.len() - 1]);
@@ -192,7 +193,7 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
          the most, of {} questions; the leader {largest} KiB resident",
         waits.len()
     );
-    assert!(pages > readers, "{pages} pages: nobody is shut out");
+    assert!(pages > readers, "only {pages} pages");
     assert_eq!(lab.leaders(), terms, "no election\n{}", lab.story());
     assert!(largest < 150 * 1024, "{largest} KiB");
     // The limit is generous, because other tests run at the same time.
@@ -200,9 +201,9 @@ fn readers_of_a_long_list_make_no_node_late_or_large() {
     lab.judge();
 }
 
-/// How many files this process may open, after an attempt to raise the limit. std has no call for it, but util-linux
-/// has a command.
-fn open_files_limit() -> usize {
+/// Raises the limit on open files, and fails the test if it does not allow so many connections. std has no function
+/// for that, but util-linux has `prlimit`.
+fn require_open_files(connections: usize) {
     let limits = || {
         let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
         let line = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap_or_default().to_string();
@@ -214,7 +215,9 @@ fn open_files_limit() -> usize {
         let pid = std::process::id().to_string();
         let _ = Command::new("prlimit").args(["--pid", &pid, &format!("--nofile={hard}:{hard}")]).status();
     }
-    limits().0
+    // The other tests of this process open files, too.
+    let needed = connections + 2000;
+    assert!(limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
 }
 
 /// Starts a node with this limit on open files: a number, or `hard`.
@@ -255,17 +258,12 @@ fn a_node_that_may_start_no_more_threads_says_so() {
     assert!(answer.starts_with("error too-many-connections cannot start a thread: "), "{answer}");
 }
 
-/// The wanted number of idle connections, or as many as this machine allows.
 fn idle_connections(wanted: usize) {
     let mut lab = Lab::prepare(1, &[("ELECTION_TIMEOUT_MS", "2000-3000"), ("HEARTBEAT_INTERVAL_MS", "200")]);
     start_with_files(&mut lab, 1, "hard");
     lab.wait_for_leader();
     lab.append("before");
-    // Other tests of this process have files too.
-    let possible = open_files_limit().saturating_sub(2000).max(100);
-    if possible < wanted {
-        println!("ATTENTION: only {possible} of {wanted} idle connections: this process may not open more files");
-    }
+    require_open_files(wanted);
     let (memory, threads) = (proc_figure(&lab, 1, "VmRSS"), proc_figure(&lab, 1, "Threads"));
     let threads_held = |count: usize| {
         lab.wait_until("a thread for each", || {
@@ -275,7 +273,7 @@ fn idle_connections(wanted: usize) {
         })
     };
     let (mut idle, mut held): (Vec<TcpStream>, u64) = (Vec::new(), 0);
-    for number in 0..wanted.min(possible) {
+    for number in 0..wanted {
         match TcpStream::connect_timeout(&lab.address(1), PATIENCE) {
             Ok(stream) => idle.push(stream),
             Err(error) => lab.fail(&format!("connection {number}: {error}")),

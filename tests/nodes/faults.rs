@@ -70,10 +70,11 @@ fn what_is_cut_in_one_direction_or_lost_does_not_arrive() {
         let before = lab.lines_with(deaf, "follower -> pre-candidate").len();
         order(&lab, leader, &format!("{fault} {deaf}{share}"));
         lab.wait_for_lines(deaf, "follower -> pre-candidate", before + 1);
-        order(&lab, leader, "heal");
-        order(&lab, leader, "heal");
-        lab.wait_for_lines(leader, "FAULT      heal: everything passes again between this node and node_", 1);
-        lab.wait_for_lines(leader, "FAULT      heal: there is nothing to heal", 1);
+        for line in ["heal: everything passes again between this node and node_", "heal: there is nothing to heal"] {
+            let before = lab.lines_with(leader, line).len();
+            order(&lab, leader, "heal");
+            lab.wait_for_lines(leader, line, before + 1);
+        }
         lab.append("all is well");
         lab.wait_for_equal_logs();
     }
@@ -215,7 +216,7 @@ fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     if cfg!(target_os = "linux") {
         std::fs::remove_file(&file).unwrap();
     }
-    let (term, pid) = (lab.status(leader).unwrap().term, lab.pid(leader));
+    let term = lab.status(leader).unwrap().term;
     let [a, b] = lab.others(leader)[..] else { panic!() };
     order(&lab, leader, &format!("cut {a} {b}"));
     let began = Instant::now();
@@ -226,7 +227,9 @@ fn a_crash_for_a_while_keeps_the_promises_and_no_other_fault() {
     lab.append("without it");
     let status = lab.wait_until("it is back", || lab.status(leader));
     assert!(began.elapsed() >= Duration::from_secs(3) && status.uptime < began.elapsed());
-    assert!(status.term >= term && lab.pid(leader) == pid);
+    assert!(status.term >= term);
+    #[cfg(unix)] // on Windows the node restarts in a new process
+    assert_eq!(lab.ended(leader), None);
     assert_eq!(lab.wait_for_equal_logs().len(), 2, "the cut is gone");
     let start = place(&lab, leader, " START ");
     assert_eq!(start, place(&lab, leader, "FAULT      crash --for 3s: the process dies") + 1);

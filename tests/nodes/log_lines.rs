@@ -17,7 +17,10 @@ fn ask_the_followers(lab: &Lab, text: &str) {
 fn elect(lab: &Lab, node: usize) {
     lab.wait_until("the node is elected", || {
         let leads = lab.leader() == Some(node);
-        (leads || lab.fault(node, "timeout").is_err()).then_some(())
+        if !leads {
+            lab.fault(node, "timeout").ok()?;
+        }
+        leads.then_some(())
     });
 }
 

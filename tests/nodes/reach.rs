@@ -157,7 +157,7 @@ fn giving_up_says_whether_the_string_may_still_be_committed() {
 }
 
 #[test]
-fn lines_of_standard_input_are_pipelined_in_one_session() {
+fn lines_of_standard_input_are_sent_in_one_session() {
     let leader = leader();
     let mut running =
         command(&[&leader.address], &["append", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -338,7 +338,7 @@ fn a_node_without_a_free_connection_is_not_called_dead() {
 }
 
 #[test]
-fn watch_merges_the_nodes_and_says_who_is_lost_and_back() {
+fn watch_prints_log_lines_and_reports_a_lost_node() {
     let line = "12:00:00.002 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1";
     let mut times = 0;
     let node = Played::new(move |_| {

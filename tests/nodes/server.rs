@@ -36,7 +36,9 @@ fn the_handouts_requests_with_curl() {
         let read = curl(&[&web.url(node % 3 + 1, &format!("{key}?consistency=linearizable"))]);
         assert_eq!(read, "[\"cat\",\"dog\",\"mouse\"]\n200");
         // A node's own copy has the list a moment after the write.
-        lab.wait_until("the list is on each node", || (web.get(node, &key).body.len() > 20).then_some(()));
+        lab.wait_until("the list is on each node", || {
+            (web.get(node, &key).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
+        });
         let status = curl(&[&web.url(node, "/admin/status")]);
         let (fields, syncing) = status.split_once("\"syncing_seconds\":").expect(&status);
         assert!(fields.trim_end().ends_with("\"enabled_code_version\":0,"), "{status}");

@@ -103,10 +103,10 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
         let output = node(args, &[("PRE_VOTE", "wrong")]);
         let help = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-        for row in [
+        for [flag, variable, default] in [
             ["--id", "NODE_ID", "required"],
             ["--cluster-size", "CLUSTER_SIZE", "3"],
-            ["--peers", "PEERS", "node_1:1234"],
+            ["--peers", "PEERS", "from --cluster-size"],
             ["--listen", "LISTEN", "0.0.0.0"],
             ["--data-dir", "DATA_DIR", "data/node_<id>"],
             ["--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6000-10000"],
@@ -116,7 +116,9 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
             ["--faults", "FAULTS", "off"],
             ["--color", "COLOR", "auto"],
         ] {
-            assert!(row.iter().all(|part| help.contains(part)), "{row:?} in\n{help}");
+            let row = help.lines().find(|line| line.starts_with(&format!("  {flag} ")));
+            let rest = row.and_then(|row| row.split_once(&format!("[{variable}, ")));
+            assert!(rest.is_some_and(|(_, rest)| rest.contains(default)), "{flag} in\n{help}");
         }
     }
     for args in [&["--version"][..], &["-V"]] {

@@ -60,7 +60,7 @@ fn of_two_lost_disks_one_must_come_back() {
     }
     assert_eq!(shown.matches(help).count(), 2, "{shown}");
     let answer = lab.ask(left, &format!("readmit node_{}", lost[0])).unwrap_or_default();
-    assert!(answer.iter().any(|line| line.starts_with("error ")), "{answer:?}");
+    assert!(answer.iter().any(|line| line.starts_with("error cannot-readmit ")), "{answer:?}");
     // One of them gets its own back, and the other one is readmitted.
     lab.kill(lost[0]);
     let own = lab.data_dir(lost[0]);

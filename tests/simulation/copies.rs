@@ -113,7 +113,7 @@ impl World {
 pub fn run(seed: u64, plan: Plan) -> Outcome {
     let mut random = Random::from_seed(seed);
     let profile = Profile::copied(&mut random);
-    let world = World::of(random, profile, plan.mutant, true, Chronicle::new(plan.aloud));
+    let world = World::of(random, profile, plan.mutant, plan.sees_inside, Chronicle::new(plan.aloud));
     // After the restore the judge counts nothing. So count the leaders that have committed since, and the client's oks.
     let (mut leaders, mut committed) = (0, 0);
     let outcome = outcome(seed, world, |world| {

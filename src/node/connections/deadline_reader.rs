@@ -129,10 +129,9 @@ mod tests {
         client.write_all(b"x\nnext")?;
         assert_eq!(reader.read(&mut buffer)?, 6);
         assert!(reader.deadline > deadline, "the next message has its own deadline");
-        reader.deadline = Some(Instant::now() + Duration::from_millis(30));
+        reader.deadline = Some(Instant::now());
         client.write_all(b"x")?;
-        assert_eq!(reader.read(&mut buffer)?, 1);
-        assert!(reader.read(&mut buffer).is_err_and(|error| is_transient(&error)));
+        assert!(reader.read(&mut buffer).is_err_and(|error| is_transient(&error)), "a late byte must not be read");
         Ok(())
     }
 }

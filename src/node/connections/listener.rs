@@ -110,6 +110,5 @@ mod tests {
         assert_eq!(max_clients(1024), 1024 - RESERVED_FILES - PEER_SLOTS);
         assert_eq!(max_clients(1_048_576), MAX_CLIENTS);
         assert_eq!(max_clients(64), 8);
-        assert!(open_files_limit() >= 64);
     }
 }

@@ -95,7 +95,8 @@ fn an_older_table_stays_if_nothing_is_judged() {
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
-    failed(&client(&[], &["exam", "--csv", &table, "--save", &pages, &log]), 2, &["exam needs python3"]);
+    let mut exam = crate::common::played::command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
+    failed(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no other file stays");
 }

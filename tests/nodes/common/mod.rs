@@ -289,10 +289,6 @@ impl Lab {
         (1..=self.size()).filter(|node| self.runs(*node)).collect()
     }
 
-    pub fn pid(&self, node: usize) -> u32 {
-        self.nodes[node - 1].process.as_ref().map_or_else(|| panic!("node {node} does not run"), |p| p.child.id())
-    }
-
     /// The node's log so far, of all its lives, without marks.
     pub fn lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()

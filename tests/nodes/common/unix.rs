@@ -29,6 +29,10 @@ fn stands_still(pid: u32) -> bool {
 }
 
 impl Lab {
+    pub fn pid(&self, node: usize) -> u32 {
+        self.nodes[node - 1].process.as_ref().map_or_else(|| panic!("node {node} does not run"), |p| p.child.id())
+    }
+
     /// Stops the process as a debugger does: it exists, and does nothing.
     pub fn pause(&self, node: usize) {
         self.signal(&[node], "STOP");

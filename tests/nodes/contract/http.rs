@@ -109,7 +109,7 @@ fn the_state_of_the_nodes() {
 
 #[test]
 fn orders_and_events() {
-    let (_lab, web, ..) = started();
+    let (lab, web, ..) = started();
     let mut page = TcpStream::connect(web.address(1)).unwrap_or_else(|error| panic!("{error}"));
     page.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap_or_else(|error| panic!("{error}"));
     let mut events = BufReader::new(page).lines().map_while(Result::ok).skip_while(|line| line != "event: hello");
@@ -128,9 +128,11 @@ fn orders_and_events() {
         let done = web.post(1, &format!("/admin/{path}"), order).expect(200);
         assert_members(&done.body, "nodes node done why");
     }
-    // On a busy machine one of the candidates may be quicker.
-    let split = web.post(1, "/admin/split-vote", "{}");
-    assert_members(&split.body, if split.status == 503 { "error" } else { "output" });
+    // On a busy machine one of the candidates may win, and the answer is 503.
+    let split = lab.wait_until("a split vote", || {
+        Some(web.post(1, "/admin/split-vote", "{}")).filter(|split| split.status != 503)
+    });
+    assert_members(&split.expect(200).body, "output");
     // This server has not started the nodes.
     assert_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect(409).body, "error");
 }

@@ -173,7 +173,7 @@ fn client_measures_breaks_and_judges() {
     assert_members(&json, BENCH);
     let operations = fs::read_to_string(&history).unwrap_or_else(|error| panic!("{error}"));
     let known = |line: &str| ["# # # write * ok #@#", "# # # read ok *"].iter().any(|form| has_form(line, form));
-    assert!(operations.lines().all(known), "{operations}");
+    assert!(!operations.is_empty() && operations.lines().all(known), "{operations}");
 
     for words in [
         &["status"][..],

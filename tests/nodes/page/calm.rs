@@ -139,6 +139,7 @@ fn news_that_fail_are_named_and_the_page_goes_on() {
         ("verdict: '{'".to_string(), "true"),
         (format!("lines: [{line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
     ] {
+        browser.run("document.querySelector('#alert').textContent = ''");
         browser.run(&format!("change = news => {{ change = later => later; return {{ ...news, {wrong} }} }}"));
         browser.wait("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
         browser.wait(shown);

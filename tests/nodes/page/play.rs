@@ -335,12 +335,11 @@ fn a_link_that_is_wrong_says_where_and_no_text_of_a_link_is_markup() {
     browser.run("location.hash = '#lab+3;%E0%A4%A'");
     browser.wait(&format!("{STORY}.includes('This link is damaged') && Page.run.state().nodes.length === 3"));
 
-    let image = "<img src=x onerror=alert(1)>";
-    for story in [
-        format!("# {image};lab 3;timer 1;deliver;append 1 \"{image}\""),
-        format!("lab 3;? {image} | {image} | b"),
-        format!("lab 3;{image}"),
-    ] {
+    let stories = ["# IMAGE;lab 3;timer 1;deliver;append 1 \"IMAGE\"", "lab 3;? IMAGE | IMAGE | b", "lab 3;IMAGE"];
+    for (number, story) in stories.iter().enumerate() {
+        // Each story has its own text, so that the page of the previous one does not end the wait.
+        let image = format!("<img src=x onerror=alert({number})>");
+        let story = story.replace("IMAGE", &image);
         browser.run(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
         browser.wait(&format!("document.querySelector('main').innerText.includes('{image}')"));
         assert_eq!(browser.value("document.images.length"), "0", "{story}");

@@ -60,7 +60,7 @@ fn calls_show_who_took_a_string_and_a_mistake_comes_with_a_question() {
     let marked = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
     assert_eq!(browser.value(marked), "True,True");
     let detail = browser.value("document.querySelector('#detail').innerText");
-    assert!(detail.contains("It contradicts node_2: votes for node_1") && !detail.contains("one vote in"), "{detail}");
+    assert!(detail.contains("It contradicts node_2: votes for node_1") && !detail.contains("its one vote"), "{detail}");
     for (width, height) in [(1280, 800), (1060, 600), (390, 800)] {
         browser.size(width, height);
         browser.wait(&format!("innerWidth === {width}"));
