@@ -17,11 +17,10 @@ const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 /// indeterminate state": bytes may have been transferred without being counted (Winsock, `SO_RCVTIMEO`). After a read
 /// timeout, a server still tries to send its last reply before it closes the connection.
 ///
-/// Tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
+/// In a build with debug assertions, tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
 pub fn is_timeout_fatal() -> bool {
-    static IS_FATAL: LazyLock<bool> =
-        LazyLock::new(|| cfg!(windows) || env::var_os("RAFT_LAB_WINDOWS_SOCKETS").is_some());
-    *IS_FATAL
+    static IS_IMITATED: LazyLock<bool> = LazyLock::new(|| env::var_os("RAFT_LAB_WINDOWS_SOCKETS").is_some());
+    cfg!(windows) || cfg!(debug_assertions) && *IS_IMITATED
 }
 
 /// Sends small writes at once, instead of waiting for more data.

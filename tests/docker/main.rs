@@ -466,6 +466,8 @@ fn the_image(_: &Lab) {
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
+    let switches = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
+    assert_eq!(docker(&["exec", "node_1", "sh", "-c", switches]), "/usr/local/bin/node:0\n/usr/local/bin/client:0\n");
     // In another container, as a dev container, the client looks for a `client cluster` too.
     let other = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let why = String::from_utf8_lossy(&in_shell(other, "").stderr).into_owned();

@@ -1,6 +1,7 @@
 //! Runs the programs on Linux with the documented behaviour of Windows and macOS, which `other_systems/preload.rs`
 //! imitates. This shows what the programs do then. It does not show that those systems behave so.
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
+#![cfg(debug_assertions)] // other builds ignore RAFT_LAB_WINDOWS_SOCKETS
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -33,7 +34,8 @@ impl System {
         command
     }
 
-    /// These functions use the programs of this build, because those of `PROGRAMS` may be linked statically.
+    /// These functions use the programs of this build, because those of `PROGRAMS` ignore the variable above, and may be
+    /// linked statically.
     fn client(&self) -> Command {
         self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
     }

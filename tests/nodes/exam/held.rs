@@ -61,7 +61,9 @@ pub fn play(code: &str, story: &str, is_plain: bool) -> String {
     fs::write(folder.path().join("beside.py"), BESIDE).unwrap();
     let mut client = play_command(&file.display().to_string());
     if is_plain {
-        client.env("HELD_PLAIN", "1");
+        // The client in `PROGRAMS` ignores this variable.
+        client = Command::new(env!("CARGO_BIN_EXE_client"));
+        client.arg("play").arg(&file).arg("-").env("HELD_PLAIN", "1");
     }
     let output = tell(&mut client, story);
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -135,6 +137,7 @@ fn the_same_story_gives_the_same_run_with_many_nodes() {
 /// Without a fork after loading, and without Linux's own ways to wait for files.
 #[test]
 #[ignore = "long, needs python3"]
+#[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
 fn nodes_are_held_in_the_ways_of_macos_too() {
     plays_again(&named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]), 2, true);
 }

@@ -185,6 +185,7 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
 /// On macOS each node is a new Python, which must not compile the exam's modules again.
 #[test]
 #[ignore = "needs python3"]
+#[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
 fn only_the_modules_of_the_exam_are_cached() {
     let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
     let printed = play(code, "lab 3", true);

@@ -24,7 +24,7 @@ if 'HELD' in os.environ:
     from held import processes
     processes.spawned()
 ";
-/// This environment variable runs the nodes as on macOS, see `held/waits.py`.
+/// Makes `held/waits.py` run the nodes as on macOS. In a build with debug assertions, tests can set it on Linux.
 const PLAIN_ENV_VAR: &str = "HELD_PLAIN";
 /// This environment variable gives the nodes another random seed, for tests.
 const SEED_ENV_VAR: &str = "HELD_SEED";
@@ -49,7 +49,7 @@ impl ForkServer {
         let mut command = Command::new(&python.program);
         command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
-        let is_plain = !cfg!(target_os = "linux") || env::var_os(PLAIN_ENV_VAR).is_some();
+        let is_plain = !cfg!(target_os = "linux") || cfg!(debug_assertions) && env::var_os(PLAIN_ENV_VAR).is_some();
         command.envs([
             ("LANG", "C.UTF-8"),
             NO_PROXY,
