@@ -1,6 +1,12 @@
 //! Links hold stories, and people keep links: each command goes on doing the same.
 
+use raft_lab::text::checksum::crc32;
+
 use super::programs::{client, expect};
+use crate::common::web::json::Json;
+use crate::common::web::member;
+
+const LINKS: &str = include_str!("../../released/links.txt");
 
 /// Commands, and parts of the lines that they must bring, in this order.
 const STORY: &[(&str, &[&str])] = &[
@@ -34,4 +40,38 @@ fn a_story_that_was_kept_plays_on() {
         expect(0, client(&["play", "-"]), &format!("lab {settings}\ntimer 1\ndeliver"));
     }
     expect(1, client(&["play", "-"]), "lab 3\ntimer 4");
+}
+
+/// Opens a link, and returns one string field of each element of an array in the result.
+fn fields(link: &str, array: &str, field: &str) -> Vec<String> {
+    let result = Json::parse(&expect(0, client(&["play", "--json", &format!("#{link}")]), "")).unwrap();
+    let Some(Json::Array(elements)) = member(&result, array) else { panic!("{link}: no {array} in {result}") };
+    let field_of = |element| match member(element, field) {
+        Some(Json::String(text)) => text,
+        _ => panic!("{link}: no {field} in {element}"),
+    };
+    elements.iter().map(field_of).collect()
+}
+
+/// The line that `LINKS` must have for this link. The narration and the claims of a story may change, so only the lines
+/// of the nodes count.
+fn row_of(link: &str) -> String {
+    let is_of_node = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
+    let log: String = fields(link, "lines", "raw").into_iter().filter(is_of_node).map(|line| line + "\n").collect();
+    format!("{:08x} {link}", crc32(0, log.as_bytes()))
+}
+
+#[test]
+fn released_links_produce_the_same_log_lines() {
+    for row in LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
+        let (_, link) = row.split_once(' ').unwrap();
+        assert_eq!(row_of(link), row, "this link no longer plays the same story");
+    }
+}
+
+#[test]
+fn each_story_and_level_has_a_checksum() {
+    for name in [fields("", "ready", "name"), fields("", "levels", "name")].concat() {
+        assert!(LINKS.contains(&format!(" {name}\n")), "add this line to tests/released/links.txt: {}", row_of(&name));
+    }
 }
