@@ -1,0 +1,54 @@
+//! Checks the promise that a program written against a released library still compiles and works. The program is the
+//! client of version 0.6.0: `cargo test --test old_client -- --ignored`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const RELEASE: &str = "ff83e3a";
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Runs a command that must succeed, and returns its standard output.
+#[track_caller]
+fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert!(output.status.success(), "{command:?}\n{stdout}{stderr}");
+    stdout
+}
+
+#[test]
+#[ignore = "long, needs tar, git and the project's history"]
+fn released_client_works_with_current_library() {
+    let package = Path::new(env!("CARGO_TARGET_TMPDIR")).join("old-client");
+    let _ = fs::remove_dir_all(&package);
+    fs::create_dir_all(&package).unwrap();
+    run(Command::new("git")
+        .args(["archive", RELEASE, "client", "-o"])
+        .arg(package.join("client.tar"))
+        .current_dir(ROOT));
+    run(Command::new("tar").args(["-xf", "client.tar"]).current_dir(&package));
+    let manifest = format!(
+        r#"
+        [package]
+        name = "old-client"
+        edition = "2024"
+
+        [[bin]]
+        name = "client"
+        path = "client/main.rs"
+
+        [dependencies]
+        raft-lab = {{ path = {ROOT:?} }}
+
+        [workspace]
+        "#
+    );
+    fs::write(package.join("Cargo.toml"), manifest).unwrap();
+
+    // This client starts its own executable as the nodes, so they run the current library, too.
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["run", "--offline", "--target-dir", "target", "--", "scenario", "typical-run"]).current_dir(&package);
+    let output = run(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false"));
+    assert!(output.ends_with("PASS typical-run\n"), "{output}");
+}
