@@ -1,5 +1,5 @@
-//! Tests `.ci/lint` on a copy of the project's scripts, with new files added. It needs the linters that `.ci/run`
-//! installs: `cargo test --test lint -- --ignored`.
+//! Tests `.ci/lint` on a copy of the project's scripts, with new files added. To run it:
+//! `cargo test --test lint -- --ignored`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -59,7 +59,7 @@ impl Project {
 }
 
 #[test]
-#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
+#[ignore = "needs eslint, tsc, pylint and mypy"]
 fn typed_sources_and_untyped_tests_pass() {
     let project = Project::new("good");
     project.write("client/page/browser/new.js", TYPED_JS);
@@ -81,7 +81,7 @@ fn typed_sources_and_untyped_tests_pass() {
 }
 
 #[test]
-#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
+#[ignore = "needs eslint, tsc, pylint and mypy"]
 fn each_tool_reports_a_new_file() {
     let project = Project::new("bad");
     project.write("client/new.js", &format!("{UNTYPED_JS}debugger;\n"));
@@ -93,7 +93,7 @@ fn each_tool_reports_a_new_file() {
 }
 
 #[test]
-#[ignore = "needs eslint, tsc, pylint and mypy: .ci/run installs them and runs it"]
+#[ignore = "needs eslint, tsc, pylint and mypy"]
 fn the_list_of_excluded_files_only_gets_shorter() {
     let project = Project::new("list");
     project.write("client/new.js", UNTYPED_JS);

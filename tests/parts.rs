@@ -48,14 +48,14 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-#[ignore = "long: .ci/run --full runs it"]
+#[ignore = "long"]
 fn the_node_builds_without_the_client() {
     let output = Build::new("node", "", &["client", "src/tools"]).run("node", "--version");
     assert!(output.status.success() && output.stdout.starts_with(b"node (raft-lab)"), "{output:?}");
 }
 
 #[test]
-#[ignore = "long: .ci/run --full runs it"]
+#[ignore = "long"]
 fn the_client_builds_without_the_exam() {
     let build = Build::new("client", "client", &["client/exam"]);
     let output = build.run("client", "scenario typical-run");

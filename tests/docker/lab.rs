@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 const PROJECT: &str = "raft-lab-test";
 pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
 pub const FIVE: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
-/// The port for HTTP, so that a program of this machine at 8080 does no harm.
-pub const HTTP: u16 = 28_080;
+/// The first published port. It is above the ports of `tests/nodes`, which may run at the same time.
+pub const HTTP: u16 = 31_080;
 pub const LIMIT: Duration = Duration::from_secs(90);
 
 static TURN: Mutex<()> = Mutex::new(());

@@ -33,7 +33,7 @@ fn play(nodes: &'static [&'static str], stories: &[fn(&Lab)]) {
 
 /// `.ci/run` plays these with both kinds of Compose.
 #[test]
-#[ignore = "needs Docker: .ci/run runs it"]
+#[ignore = "needs Docker"]
 fn the_labs_runs() {
     let lab = Lab::start_of(&NODES);
     assert_eq!(lab.demo_ended(), "0");
@@ -84,7 +84,7 @@ fn verified(log: &str, runs: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs Docker: .ci/run runs it"]
+#[ignore = "needs Docker"]
 fn three_nodes() {
     play(
         &NODES,
@@ -103,14 +103,14 @@ fn three_nodes() {
 }
 
 #[test]
-#[ignore = "needs Docker: .ci/run runs it"]
+#[ignore = "needs Docker"]
 fn five_nodes() {
     play(&FIVE, &[the_first_day, a_partition_through_http, two_of_five_are_stopped]);
 }
 
 /// The commands for teachers, as client/docs/teachers.md has them, but for the folder and the checks.
 #[test]
-#[ignore = "needs Docker: .ci/run runs it"]
+#[ignore = "needs Docker"]
 fn exam_of_a_folder() {
     let node = |vote: &str| {
         format!(
@@ -166,7 +166,7 @@ server.serve_forever()
 
 /// The message has the flags that mount the user's folder.
 #[test]
-#[ignore = "needs Docker: .ci/run runs it"]
+#[ignore = "needs Docker"]
 fn a_file_of_the_user() {
     build();
     let verify = |flags: &str| {
@@ -466,6 +466,7 @@ fn the_image(_: &Lab) {
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
+    // An optimized binary has no switch for the tests of other systems.
     let switches = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
     assert_eq!(docker(&["exec", "node_1", "sh", "-c", switches]), "/usr/local/bin/node:0\n/usr/local/bin/client:0\n");
     // In another container, as a dev container, the client looks for a `client cluster` too.

@@ -3,24 +3,23 @@
 //!
 //! `exam/good.py` is the correct node, `exam/changes.txt` makes the others from it.
 
-// Tests start in the order of their names. This module has one that takes minutes of real time, so it must come early.
 mod cluster;
 mod ends;
 mod held;
 mod hints;
 mod macos;
 mod same_log;
+mod sample;
 mod teacher;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once};
-use std::thread;
-use std::{env, fs};
+use std::{fs, thread};
 
-use raft_lab::text::random::Random;
-
+use self::sample::{sample, seed};
 use crate::common::installed::require;
 use crate::common::{TempDir, program};
 
@@ -170,18 +169,18 @@ fn venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     venv.join("bin")
 }
 
-/// Judges these nodes, each by its checks. What is wrong with the verdicts, or with the story of a FAIL.
-fn judge_each(nodes: &[Variant]) -> Vec<String> {
-    let seed = env::var("HELD_SEED").unwrap_or_else(|_| Random::from_os().below(1_000_000).to_string());
-    println!("HELD_SEED={seed}");
+/// Runs each node's checks. The verdicts must be as expected, and the story below a FAIL must reproduce it.
+fn assert_verdicts(nodes: &[Variant], seed: u64) {
+    let seed = seed.to_string();
     let judge = |node: &Variant| {
         let verdicts = judge([node], &node.checks, &seed);
         let other = node.checks.iter().any(|check| verdicts.word(node.name, check) != node.word);
         let other = other.then(|| format!("not {}\n{}", node.word, verdicts.report));
         let untold = verdicts.report.split("\nFAIL  ").skip(1).find_map(|fail| story_shows(&node.code, fail, &seed));
-        Some(format!("HELD_SEED={seed} {}: {}", node.name, other.or(untold)?))
+        Some(format!("{}: {}", node.name, other.or(untold)?))
     };
-    each(nodes, NODES, judge)
+    let wrong = each(nodes, NODES, judge);
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
 /// Plays the story below a FAIL. What is wrong with it, if the page would not show what the exam has found.
@@ -228,38 +227,31 @@ fn the_correct_node_is_ok() {
     }
 }
 
-fn nodes_get_their_verdicts(are_wanted: impl Fn(&Variant) -> bool) {
-    let nodes: Vec<Variant> = variants().into_iter().filter(are_wanted).collect();
-    let wrong = judge_each(&nodes);
-    assert!(!nodes.is_empty() && wrong.is_empty(), "{}", wrong.join("\n\n"));
-}
-
 #[test]
 #[ignore = "needs python3"]
 fn a_hidden_node_and_one_that_votes_twice_are_caught() {
-    nodes_get_their_verdicts(|node| ["localhost_only", "candidate_votes_twice"].contains(&node.name));
+    assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), seed());
 }
 
+/// The sample has one broken node for each check, one that cannot be judged, and six correct ones.
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_its_verdict() {
-    nodes_get_their_verdicts(|_| true);
+    let seed = seed();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for node in variants() {
+        groups.entry(if node.word == "FAIL" { node.checks[0] } else { node.word }).or_default().push(node);
+    }
+    let nodes = groups.into_iter().flat_map(|(group, nodes)| sample(nodes, if group == "ok" { 6 } else { 1 }, seed));
+    assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
 }
 
-/// Each check plays once, so the machine must not matter: neither a busy loop nor few open files. This test is
-/// among the longest, so it has a name that starts it first.
+/// Each check plays once, so the machine must not matter: neither a busy loop nor few open files.
 #[test]
 #[ignore = "long, needs python3"]
 fn a_busy_machine_gives_the_same_table() {
     let dir = TempDir::new();
-    let mut nodes: Vec<Variant> = variants().into_iter().step_by(11).collect();
-    assert!(nodes.len() >= 8);
-    // `TABLE_NODES=3` takes only that many, from a random one on.
-    if let Ok(count) = env::var("TABLE_NODES") {
-        let first = Random::from_os().below(nodes.len() as u64) as usize;
-        nodes.rotate_left(first);
-        nodes.truncate(count.parse().unwrap());
-    }
+    let nodes = sample(variants().into_iter().step_by(11), 1, seed());
     for node in &nodes {
         println!("{}", node.name);
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();

@@ -282,11 +282,12 @@ fn an_honest_run_is_never_accused_however_its_lines_are_treated() {
     }
 }
 
-/// Each treatment of each run, and of two runs at once.
+/// Each treatment of each run, and of two runs at once. `FULL=1` tries ten seeds instead of one.
 #[test]
 #[ignore = "long"]
 fn an_honest_run_is_never_accused_however_often_its_lines_are_treated() {
-    for seed in 2..12 {
+    let seeds = if std::env::var_os("FULL").is_some_and(|value| value == "1") { 10 } else { 1 };
+    for seed in 2..2 + seeds {
         let mut random = Random::from_seed(seed as u64);
         println!("seed {seed}");
         for treatment in TREATMENTS {

@@ -13,6 +13,17 @@ use super::web::json::Json;
 use super::web::member;
 use super::{PATIENCE, TempDir, free_port, temp_variables};
 
+const ARGUMENTS: [&str; 7] = [
+    "--remote-debugging-pipe",
+    "--headless=new",
+    "--no-sandbox",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--window-size=1280,720",
+    // The address bar and a spare renderer are never used, but take half of the CPU time of a start.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
+];
+
 /// The driver ends with its standard input, however the test ends; and the browser with the pipe to its driver.
 #[cfg(unix)]
 fn driver_command(port: u16) -> Command {
@@ -52,9 +63,8 @@ impl Browser {
             assert!(Instant::now() < deadline, "chromedriver does not answer at port {port}: {why}");
             thread::sleep(Duration::from_millis(20));
         }
-        let arguments = r#"["--remote-debugging-pipe","--headless=new","--no-sandbox","--disable-gpu","--disable-dev-shm-usage","--window-size=1280,720"]"#;
         let wanted = format!(
-            r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{{"args":{arguments}}}}}}}}}"#
+            r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{{"args":{ARGUMENTS:?}}}}}}}}}"#
         );
         let session = browser.request("POST", "/session", &wanted);
         browser.session = text(&member(&session, "sessionId").unwrap_or(Json::Null));

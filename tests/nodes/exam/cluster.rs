@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
+use super::sample::{choose, is_full, seed};
 use super::{GOOD, Variant, changed, client, good, variant, variants};
 use crate::common::web::Web;
 use crate::common::{PATIENCE, TempDir, free_port};
@@ -211,24 +212,18 @@ fn play(node: &Variant, seed: u64, lasts: Duration) -> Result<(), String> {
 #[test]
 #[ignore = "long, needs python3"]
 fn no_honest_run_is_marked() {
-    let number = |name: &str| env::var(name).ok().and_then(|given| given.parse::<u64>().ok());
-    let seed = number("SEED").unwrap_or_else(|| Random::from_os().below(1_000_000));
-    println!("SEED={seed}");
+    let seed = seed();
+    let (count, seconds) = if is_full() { (5, 150) } else { (2, 60) };
     let mut honest: Vec<Variant> = variants().into_iter().filter(|node| node.word == "ok").collect();
     honest.push(good("good"));
     let chosen = env::var("HONEST").unwrap_or_default();
-    let mut random = Random::from_seed(seed);
     match chosen.as_str() {
-        "" => {
-            while honest.len() > 5 {
-                honest.remove(random.below(honest.len() as u64) as usize);
-            }
-        }
+        "" => honest = choose(honest, count, seed),
         "all" => {}
         name => honest.retain(|node| node.name == name),
     }
     assert!(!honest.is_empty(), "HONEST={chosen}: no correct node has this name");
-    let lasts = Duration::from_secs(number("SECONDS").unwrap_or(150));
+    let lasts = Duration::from_secs(seconds);
     let marked: Vec<String> = honest
         .chunks(5)
         .flat_map(|nodes| {

@@ -4,8 +4,7 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use raft_lab::text::random::Random;
-
+use super::sample::{sample, seed};
 use super::{GOOD, Variant, client, each, good, variants};
 use crate::common::TempDir;
 
@@ -129,8 +128,7 @@ fn the_same_story_gives_the_same_run() {
 #[test]
 #[ignore = "long, needs python3"]
 fn the_same_story_gives_the_same_run_with_many_nodes() {
-    let first = Random::from_os().below(EACH as u64) as usize;
-    println!("each node number {EACH}, from {first} on");
+    let first = seed() as usize % EACH;
     plays_again(&variants().into_iter().skip(first).step_by(EACH).collect::<Vec<_>>(), 2, false);
 }
 
@@ -139,7 +137,8 @@ fn the_same_story_gives_the_same_run_with_many_nodes() {
 #[ignore = "long, needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
 fn nodes_are_held_in_the_ways_of_macos_too() {
-    plays_again(&named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]), 2, true);
+    let nodes = named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
+    plays_again(&sample(nodes, 2, seed()), 2, true);
 }
 
 #[test]
@@ -295,10 +294,11 @@ fn a_killed_client_leaves_no_python() {
     use std::time::{Duration, Instant};
     use std::{env, thread};
 
+    use raft_lab::text::random::Random;
+
     use super::exam;
 
-    let seed = Random::from_os().next_u64();
-    println!("seed {seed}");
+    let seed = seed();
     let mut random = Random::from_seed(seed);
     let folder = TempDir::new();
     let node = &named(&["second_process"])[0];

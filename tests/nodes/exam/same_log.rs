@@ -1,5 +1,6 @@
 //! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
 
+use super::sample::{sample, seed};
 use super::{GOOD, Variant, changed, good, judge};
 
 /// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
@@ -53,5 +54,5 @@ fn a_follower_that_drops_a_string_is_caught() {
 #[test]
 #[ignore = "long, needs python3"]
 fn a_string_is_found_in_each_kind_of_log() {
-    nodes_are_told_apart(&LOGS[1..]);
+    nodes_are_told_apart(&sample(LOGS[1..].to_vec(), 2, seed()));
 }

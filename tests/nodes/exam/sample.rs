@@ -1,0 +1,31 @@
+//! Selects the student nodes that a test runs: a random sample, or all of them with `FULL=1`.
+
+use std::env;
+
+use raft_lab::text::random::Random;
+
+pub fn is_full() -> bool {
+    env::var_os("FULL").is_some_and(|value| value == "1")
+}
+
+/// A new seed, or the one in `SEED`. It is printed, so that a failed test can be repeated.
+pub fn seed() -> u64 {
+    let seed = env::var("SEED").map_or_else(|_| Random::from_os().below(1_000_000), |seed| seed.parse().unwrap());
+    println!("SEED={seed}");
+    seed
+}
+
+/// Returns `count` random items, in their order.
+pub fn choose<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
+    let (mut items, mut random) = (Vec::from_iter(items), Random::from_seed(seed));
+    while items.len() > count {
+        items.remove(random.below(items.len() as u64) as usize);
+    }
+    assert!(!items.is_empty(), "there is nothing to choose from");
+    items
+}
+
+/// Like [`choose`], but returns all items with `FULL=1`.
+pub fn sample<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
+    choose(items, if is_full() { usize::MAX } else { count }, seed)
+}
