@@ -1,0 +1,53 @@
+//! Tests how `.ci/run` treats a machine that lacks tools. All programs that could change the machine are replaced by
+//! scripts that only record their calls.
+#![cfg(target_os = "linux")] // .ci/run is written for Linux
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Command;
+
+/// The programs that the scripts use before they build anything.
+const REAL: [&str; 9] = ["bash", "dirname", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
+const RECORDED: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
+
+/// Runs a copy of `.ci/run`, which must fail. Returns its output, and the recorded calls.
+fn run_without_tools(ci: &str) -> (String, String) {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci}/project"));
+    let _ = fs::remove_dir_all(&root);
+    let bin = root.join("bin");
+    fs::create_dir_all(&bin).unwrap();
+    // Another process writes the scripts, because a file that is open for writing cannot be executed.
+    let prepare = format!(
+        r#"cp -r "$0/.ci" . && for name in {real}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
+        printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,
+        real = REAL.join(" ")
+    );
+    let prepared = Command::new("bash").args(["-c", &prepare, env!("CARGO_MANIFEST_DIR")]).current_dir(&root).status();
+    assert!(prepared.unwrap().success());
+    RECORDED.iter().for_each(|name| symlink("../record", bin.join(name)).unwrap());
+
+    let output = Command::new(root.join(".ci/run")).env_clear().env("PATH", &bin).env("CI", ci).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(printed.contains("step \"setup\" failed") && printed.ends_with("\n0 passed, 1 failed\n"), "{printed}");
+    (printed, fs::read_to_string(root.join("calls")).unwrap())
+}
+
+#[test]
+fn run_lists_all_missing_tools_and_changes_nothing() {
+    let (printed, calls) = run_without_tools("false");
+    for part in ["apt-get install", " chromium-driver ", " mypy ", " docker-compose\n", "Compose 2", "start docker"] {
+        assert!(printed.contains(part), "no {part:?} in\n{printed}");
+    }
+    assert!(!printed.contains("docker.io"), "Docker is installed:\n{printed}");
+    let is_query = |call: &str| call.ends_with("version") || call == "docker info";
+    assert!(calls.lines().all(is_query), "{calls}");
+}
+
+#[test]
+fn run_installs_missing_tools_in_ci() {
+    let (_, calls) = run_without_tools("true");
+    let installs = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
+    assert!(calls.lines().any(installs) && calls.contains("dockerd"), "{calls}");
+}
