@@ -1,0 +1,36 @@
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+env:
+  # The `rust-version` in Cargo.toml. A newer clippy may have new warnings.
+  RUSTUP_TOOLCHAIN: "1.95"
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install --profile minimal --component clippy,rustfmt --target wasm32-wasip1 "$RUSTUP_TOOLCHAIN"
+      # Compose 1 imports distutils, which Python 3.12 has only through setuptools.
+      - run: sudo apt-get update && sudo apt-get install -y python3-setuptools
+      - run: .ci/run
+
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install --profile minimal ${{ env.RUSTUP_TOOLCHAIN }}
+      - run: cargo test --locked
