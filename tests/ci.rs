@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// The programs that the scripts use before they build anything.
-const REAL: [&str; 9] = ["bash", "dirname", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
+const REAL: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
 const RECORDED: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
 /// Runs a copy of `.ci/run`, which must fail. Returns its output, and the recorded calls.
@@ -47,7 +47,8 @@ fn run_lists_all_missing_tools_and_changes_nothing() {
 
 #[test]
 fn run_installs_missing_tools_in_ci() {
-    let (_, calls) = run_without_tools("true");
+    let (printed, calls) = run_without_tools("true");
     let installs = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
-    assert!(calls.lines().any(installs) && calls.contains("dockerd"), "{calls}");
+    assert!(calls.lines().any(installs), "{calls}");
+    assert!(printed.contains("starting dockerd"), "{printed}");
 }
