@@ -39,12 +39,6 @@ const EACH: usize = 4;
 /// How many clients run side by side.
 const JOBS: usize = 3;
 
-fn play_command(file: &str) -> Command {
-    let mut command = client();
-    command.args(["play", file, "-"]);
-    command
-}
-
 pub fn tell(client: &mut Command, story: &str) -> Output {
     let client = client.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut client = client.spawn().unwrap();
@@ -52,19 +46,21 @@ pub fn tell(client: &mut Command, story: &str) -> Output {
     client.wait_with_output().unwrap()
 }
 
-/// What the client prints of this story, and then its complaints.
+/// What the client prints of this story, and then its complaints. It runs with the open file limit of a shell on macOS.
 pub fn play(code: &str, story: &str, is_plain: bool) -> String {
     let folder = TempDir::new();
     let file = folder.path().join("node_JaneDoe.py");
     fs::write(&file, code).unwrap();
     fs::write(folder.path().join("beside.py"), BESIDE).unwrap();
-    let mut client = play_command(&file.display().to_string());
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "ulimit -S -n 256; exec \"$0\" play \"$1\" -"]);
     if is_plain {
         // The client in `PROGRAMS` ignores this variable.
-        client = Command::new(env!("CARGO_BIN_EXE_client"));
-        client.arg("play").arg(&file).arg("-").env("HELD_PLAIN", "1");
+        shell.arg(env!("CARGO_BIN_EXE_client")).env("HELD_PLAIN", "1");
+    } else {
+        shell.arg(client().get_program());
     }
-    let output = tell(&mut client, story);
+    let output = tell(shell.arg(file), story);
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     text(output.stdout) + "\n" + &text(output.stderr)
 }
@@ -306,7 +302,8 @@ fn a_killed_client_leaves_no_python() {
     fs::write(&file, &node.code).unwrap();
     let kills = env::var("KILLS").map_or(40, |kills| kills.parse().unwrap());
     for kill in 0..kills {
-        let mut client = play_command(&file.display().to_string());
+        let mut client = client();
+        client.arg("play").arg(&file).arg("-");
         if kill % 2 == 1 {
             client = exam();
             client.arg(&file);

@@ -8,8 +8,8 @@ use std::process::Command;
 use super::cluster::Live;
 use super::held::{play, tell};
 use super::{client, output, venv_with};
+use crate::common::TempDir;
 use crate::common::played::text;
-use crate::common::{TempDir, program};
 
 /// The start of each node. Only node_1 runs the rest.
 const HEAD: &str = "import _socket, errno, os, socket, sys, time
@@ -126,14 +126,9 @@ fn the_exam_loads_without_poll() {
 #[test]
 #[ignore = "needs python3"]
 fn a_node_may_keep_many_connections_open() {
-    let dir = TempDir::new();
     let code = "listener = listen()
 print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for _ in range(100)]), 'are open')";
-    fs::write(dir.path().join("node.py"), format!("{HEAD}{code}")).unwrap();
-    let mut shell = Command::new("sh");
-    shell.current_dir(dir.path()).args(["-c", "ulimit -S -n 256; exec \"$0\" play node.py -"]).arg(program("client"));
-    let played = tell(&mut shell, "lab 3\nrun 1s");
-    assert!(text(&played.stdout).contains("node_1 prints 100 are open"), "{played:?}");
+    assert_prints(code, "100 are open");
 }
 
 /// On macOS `multiprocessing` starts a new Python by default, which cannot run a lambda.

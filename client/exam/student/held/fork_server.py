@@ -15,8 +15,9 @@ from held.turns import real
 
 # Starts a node in a new Python, where a fork is not enough.
 START = 'import sys; from held import node; node.load(); node.live(*sys.argv[1:])'
-# How many files a node may open at least. Each held connection takes two, and the default limit on macOS is 256.
-FILES = 1024                        # select() supports no more
+# How many files a node may open at least. Each held connection takes two, and a node must be able to reach
+# MAX_IN_FLIGHT of world/limits.rs. The default limit is 1024 on Linux, and 256 on macOS.
+FILES = 4096
 
 
 def end(process: int) -> None:
