@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{Lab, PATIENT, TempDir, free_ports, program, send_signal};
+use crate::common::{Lab, TempDir, free_ports, program, send_signal};
 
 fn watch(lab: &Lab) -> Terminal {
     Terminal::start(&["--cluster", &lab.peers(), "watch"])
@@ -64,7 +64,7 @@ fn a_terminal_without_a_width_gets_every_line_in_full() {
 #[test]
 #[ignore = "needs python3"]
 fn watch_begins_with_the_last_election_and_names_a_removed_string() {
-    let mut lab = Lab::start_with(3, &PATIENT);
+    let mut lab = Lab::start_without_ties();
     let old = lab.wait_for_leader();
     let [new, voter] = lab.others(old)[..] else { panic!() };
     lab.wait_for_equal_logs();

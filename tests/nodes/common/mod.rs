@@ -150,10 +150,26 @@ impl Lab {
         lab
     }
 
+    /// Three [`PATIENT`] nodes whose leader is node 1. If it fails, only one of the others times out, because the
+    /// timeout of node 3 has a range of ten minutes. With equal ranges, both would in about one run of a hundred.
+    pub fn start_without_ties() -> Lab {
+        let mut lab = Lab::prepare(3, &PATIENT);
+        let mut third = lab.command(3);
+        third.env("ELECTION_TIMEOUT_MS", "4000-600000");
+        lab.start_as(3, third);
+        [2, 1].into_iter().for_each(|node| lab.start_node(node));
+        lab.start_election(1);
+        lab
+    }
+
     /// Lets the first election begin at once: the test need not wait for a timer. Any node may become the leader.
     pub fn elect(&self) {
         let running = self.running();
-        let node = running[usize::from(self.ports[0]) % running.len()];
+        self.start_election(running[usize::from(self.ports[0]) % running.len()]);
+    }
+
+    fn start_election(&self, node: usize) {
+        let running = self.running();
         self.wait_until("a node reaches the others", || {
             let up = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
             (up + 1 == running.len()).then_some(())

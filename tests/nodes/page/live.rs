@@ -34,7 +34,7 @@ fn has_in_order(text: &str, parts: &[&str]) {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
-    let (mut lab, _web, browser) = open_page_of(&PATIENT);
+    let (mut lab, _web, browser) = open_page_in(Browser::start(), Lab::start_without_ties());
     let old = leader(&browser);
     click(&browser, &format!("node_{old}: leader"));
     is_readable(&browser);
@@ -52,7 +52,7 @@ fn two_clicks_stop_the_leader_and_the_page_explains_the_election_slowly() {
             &format!("Before: node_{old} is the leader of term"),
             &format!("The leader, node_{old}, stopped."),
             &format!("node_{new} timed out"),
-            "s before its own election timeout.",
+            " before its own election timeout.",
             &format!("node_{voter} voted for node_{new}."),
             "2 of 3 votes: a majority",
             &format!("node_{new} became the leader"),
