@@ -51,13 +51,20 @@ pub fn docker(arguments: &[&str]) -> String {
     said(Command::new("docker").args(arguments))
 }
 
-/// `docker compose` in this package's folder; `COMPOSE=docker-compose` is the older program.
+/// Compose for three nodes with short timers.
 pub fn compose(arguments: &[&str]) -> Command {
     compose_of(3, arguments)
 }
 
 /// The same for this many nodes.
 pub fn compose_of(size: usize, arguments: &[&str]) -> Command {
+    let mut command = compose_with_real_timers(size, arguments);
+    command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
+    command
+}
+
+/// `docker compose` in this package's folder; `COMPOSE=docker-compose` is the older program.
+pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
     let words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
     let mut words = words.split(' ');
     let mut command = Command::new(words.next().unwrap_or_default());
@@ -67,7 +74,7 @@ pub fn compose_of(size: usize, arguments: &[&str]) -> Command {
         command.args(["--profile", "five"]);
     }
     command.args(arguments).env("CLUSTER_SIZE", size.to_string());
-    command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
+    command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
     command.env("HTTP_PORTS", format!("{HTTP}-{}", HTTP + 2));
     command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP + 3, HTTP + 4));
     command
@@ -95,7 +102,8 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
 }
 
 impl Lab {
-    pub fn start_of(nodes: &'static [&'static str]) -> Lab {
+    /// Waits until no other test uses the containers, and starts them with this Compose command.
+    pub fn start(mut up: Command) -> Lab {
         let turn = TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let project = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
         for line in docker(&["ps", "-a", "--format", project]).lines() {
@@ -108,7 +116,7 @@ impl Lab {
         said(&mut compose_of(5, &["down", "-v"]));
         build();
         let lab = Lab { _turn: turn };
-        said(&mut compose_of(nodes.len(), &["up", "-d"]));
+        said(&mut up);
         lab
     }
 

@@ -1,8 +1,8 @@
 //! The lab's runs on the real `docker compose` cluster, as a student makes them, and a teacher's exam in a container.
 //!
-//! `.ci/run` runs these (`cargo test --test docker -- --ignored`). The containers' names are fixed, so the two clusters
-//! take turns, with fresh volumes, under their own project name, and with short timers. The stories of a cluster follow
-//! each other. Each wait is for an event, with a limit that only a broken cluster reaches.
+//! `.ci/run` runs these (`cargo test --test docker -- --ignored`). The containers' names are fixed, so the clusters
+//! take turns, with fresh volumes, under their own project name. Only `the_labs_runs` has the real timers. The stories
+//! of a cluster follow each other. Each wait is for an event, with a limit that only a broken cluster reaches.
 
 mod lab;
 
@@ -14,7 +14,8 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use lab::{FIVE, HTTP, LIMIT, Lab, NODES, build, compose, compose_of, docker, in_shell, output, said, until};
+use lab::{FIVE, HTTP, LIMIT, Lab, NODES};
+use lab::{build, compose, compose_of, compose_with_real_timers, docker, in_shell, output, said, until};
 
 /// The nodes other than `node`.
 fn others(node: &str) -> Vec<&'static str> {
@@ -23,7 +24,7 @@ fn others(node: &str) -> Vec<&'static str> {
 
 /// Plays stories one after the other on one fresh cluster.
 fn play(nodes: &'static [&'static str], stories: &[fn(&Lab)]) {
-    let lab = Lab::start_of(nodes);
+    let lab = Lab::start(compose_of(nodes.len(), &["up", "-d"]));
     assert_eq!(lab.demo_ended(), "0");
     for story in stories {
         lab.settled(nodes);
@@ -35,12 +36,13 @@ fn play(nodes: &'static [&'static str], stories: &[fn(&Lab)]) {
 #[test]
 #[ignore = "needs Docker"]
 fn the_labs_runs() {
-    let lab = Lab::start_of(&NODES);
+    let lab = Lab::start(compose_with_real_timers(3, &["up", "-d"]));
     assert_eq!(lab.demo_ended(), "0");
     typical_run(&lab);
     // The terminal of `up`. It ends with the cluster.
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
-    let mut up = compose(&["up", "--no-color"]).stdout(fs::File::create(&path).unwrap()).spawn().unwrap();
+    let mut up = compose_with_real_timers(3, &["up", "--no-color"]);
+    let mut up = up.stdout(fs::File::create(&path).unwrap()).spawn().unwrap();
     let shown = |parts: &[&str]| {
         let text = fs::read_to_string(&path).unwrap_or_default();
         text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
@@ -215,9 +217,10 @@ fn typical_run(lab: &Lab) {
     for topic in ["START", "STATE", "VOTE", "HEARTBEAT", "APPEND", "REPLICATED", "COMMIT"] {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
+    assert!(logs.contains("election timeout 6-10 s, heartbeat every 2 s"), "{logs}");
     assert!(lab.client(&["demo", "--at-start"]).contains(&end));
     // The nodes go on after the client's end, in the same term.
-    let hello = said(&mut compose(&["run", "--rm", "-T", "client", "append", "hello"]));
+    let hello = said(&mut compose_with_real_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
     assert!(hello.starts_with("ok ") && hello.ends_with(" \"hello\"\n"), "{hello}");
     lab.all_have(&NODES, &["SET 5", "hello"]);
     assert_eq!(lab.settled(&NODES).term, leader.term);
