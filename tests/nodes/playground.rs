@@ -125,6 +125,7 @@ fn the_script_that_makes_one_file_writes_over_no_other_file() {
 
 /// On Windows the names of folders have backslashes. This compiler does nothing else.
 #[test]
+#[ignore = "needs gzip and openssl"]
 fn the_script_that_makes_one_file_takes_a_compiler_with_a_windows_path() {
     use std::os::unix::fs::PermissionsExt;
 
