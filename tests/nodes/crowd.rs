@@ -24,6 +24,7 @@ fn ask(connection: &mut Connection, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs prlimit"]
 fn a_thousand_long_lines_without_an_end() {
     let mut lab = Lab::prepare(1, &ALONE);
     start_with_files(&mut lab, 1, "hard");
@@ -228,6 +229,7 @@ fn start_with_files(lab: &mut Lab, node: usize, files: &str) {
 }
 
 #[test]
+#[ignore = "needs prlimit"]
 fn a_node_that_may_start_no_more_threads_says_so() {
     // The limit does not apply to root, so root runs the node as another user.
     const NOT_ROOT: u32 = 61_234;
@@ -314,12 +316,13 @@ fn idle_connections(wanted: usize) {
 }
 
 #[test]
+#[ignore = "needs prlimit"]
 fn a_thousand_idle_connections_cost_little() {
     idle_connections(1_000);
 }
 
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs prlimit"]
 fn ten_thousand_idle_connections() {
     idle_connections(10_000);
 }
