@@ -131,6 +131,18 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
     assert_prints(code, "100 are open");
 }
 
+/// `select()` rejects file descriptors from 1024 on.
+#[test]
+#[ignore = "needs python3"]
+fn recv_waits_on_a_high_file_descriptor() {
+    let code = "files = [open(os.devnull) for _ in range(1024)]
+listener, caller = listen(), call()
+try: caller.recv(1)
+except socket.timeout: listener.accept()[0].send(b'x')
+print(caller.recv(1))";
+    assert_prints(code, "b'x'");
+}
+
 /// On macOS `multiprocessing` starts a new Python by default, which cannot run a lambda.
 #[test]
 #[ignore = "needs python3"]

@@ -219,6 +219,11 @@ def held_select(read: Any, write: Any, other: Any, timeout: Optional[float] = No
 def at_once(read: Any, write: Any) -> bool:
     """Whether a read of these files, or a write, returns at once."""
     try:
+        if real.poll and max(read + write) >= 1024:     # too high for select()
+            poll = real.poll()
+            for file in read + write:
+                poll.register(file, select.POLLIN if file in read else select.POLLOUT)
+            return bool(poll.poll(0))
         return any(real.select(read, write, [], 0))
     except (OSError, ValueError):   # the read itself reports the error
         return True
@@ -230,7 +235,7 @@ def held_read(file: int, size: int) -> bytes:
     return data
 
 
-real.select = select.select
+real.select, real.poll = select.select, getattr(select, 'poll', None)
 put(select, select=held_select)
 if hasattr(select, 'poll'):         # some builds for macOS lack it
     put(select, poll=polls(select.poll, 1000.0))
