@@ -1,12 +1,12 @@
 //! Headless Chromium over WebDriver, which is HTTP and JSON: chromedriver as a process, a session for each test.
+//! `CHROMIUM` is the path of another browser binary, such as `chromium-headless-shell`.
 
 use std::cell::Cell;
-use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::{Child, Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, fs, thread};
 
 use super::installed::require;
 use super::web::json::Json;
@@ -63,8 +63,11 @@ impl Browser {
             assert!(Instant::now() < deadline, "chromedriver does not answer at port {port}: {why}");
             thread::sleep(Duration::from_millis(20));
         }
+        // With an empty path, chromedriver finds the browser itself.
+        let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
+        let options = format!(r#"{{"binary":{binary},"args":{ARGUMENTS:?}}}"#);
         let wanted = format!(
-            r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{{"args":{ARGUMENTS:?}}}}}}}}}"#
+            r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}}}}}"#
         );
         let session = browser.request("POST", "/session", &wanted);
         browser.session = text(&member(&session, "sessionId").unwrap_or(Json::Null));
