@@ -9,7 +9,6 @@ mod held;
 mod hints;
 mod macos;
 mod same_log;
-mod sample;
 mod teacher;
 
 use std::collections::BTreeMap;
@@ -19,8 +18,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once};
 use std::{fs, thread};
 
-use self::sample::{sample, seed};
 use crate::common::installed::require;
+use crate::common::sample::{sample, seed};
 use crate::common::{TempDir, program};
 
 const GOOD: &str = include_str!("exam/good.py");

@@ -12,6 +12,7 @@ mod linux;
 pub mod marked;
 pub mod played;
 mod programs;
+pub mod sample;
 #[cfg(unix)] // pseudo-terminals
 pub mod terminal;
 #[cfg(unix)]

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
-use super::sample::{choose, is_full, seed};
 use super::{GOOD, Variant, changed, client, good, variant, variants};
+use crate::common::sample::{choose, is_full, seed};
 use crate::common::web::Web;
 use crate::common::{PATIENCE, TempDir, free_port};
 

@@ -4,9 +4,9 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use super::sample::{sample, seed};
 use super::{GOOD, Variant, client, each, good, variants};
 use crate::common::TempDir;
+use crate::common::sample::{sample, seed};
 
 /// Ways to wait, as Python that waits for 5 s and then prints.
 const WAYS: &str = include_str!("waits.txt");

@@ -1,7 +1,7 @@
 //! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
 
-use super::sample::{sample, seed};
 use super::{GOOD, Variant, changed, good, judge};
+use crate::common::sample::{sample, seed};
 
 /// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
 const DROPS: [&str; 2] = [

@@ -1,6 +1,7 @@
 //! A lecture hall: a story on a projector, whose browser magnifies the page.
 
 use super::*;
+use crate::common::sample::{sample, seed};
 
 /// What is not whole on the first screen: the ring, the sentence, the log of each node, and each text and each button of the
 /// story.
@@ -37,9 +38,10 @@ fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_stor
     let stories =
         browser.value("[...document.querySelectorAll('#menu a, .ways [href]')].map((at) => at.hash).join(' ')");
     assert!(stories.contains("#figure8") && stories.contains("#gone") && stories.contains("#five-nodes"));
+    let seed = seed();
     for (width, height) in [(853, 480), (1024, 576), (1280, 720)] {
         browser.size(width, height);
-        for story in stories.split(' ').chain(["#levels", "#start"]) {
+        for story in sample(stories.split(' '), 2, seed + u64::from(width)).into_iter().chain(["#levels", "#start"]) {
             // The page replaces the first line of the tape when it has played the story.
             browser.run(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
             browser.wait("Page.run.tape.lines[0] !== Page.first");

@@ -1,4 +1,4 @@
-//! Selects the student nodes that a test runs: a random sample, or all of them with `FULL=1`.
+//! Selects the cases that a test runs: a random sample, or all of them with `FULL=1`.
 
 use std::env;
 
