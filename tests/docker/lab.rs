@@ -97,7 +97,8 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
             let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
             panic!("{what}: not within {LIMIT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
         }
-        thread::sleep(Duration::from_millis(250));
+        // Most checks start a Docker command, which is expensive.
+        thread::sleep(Duration::from_millis(500));
     }
 }
 
