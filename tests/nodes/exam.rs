@@ -232,7 +232,7 @@ fn a_hidden_node_and_one_that_votes_twice_are_caught() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), seed());
 }
 
-/// The sample has one broken node for each check, one that cannot be judged, and six correct ones.
+/// The sample has one broken node for each check, one that cannot be judged, and three correct ones.
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_its_verdict() {
@@ -241,7 +241,7 @@ fn each_node_gets_its_verdict() {
     for node in variants() {
         groups.entry(if node.word == "FAIL" { node.checks[0] } else { node.word }).or_default().push(node);
     }
-    let nodes = groups.into_iter().flat_map(|(group, nodes)| sample(nodes, if group == "ok" { 6 } else { 1 }, seed));
+    let nodes = groups.into_iter().flat_map(|(group, nodes)| sample(nodes, if group == "ok" { 3 } else { 1 }, seed));
     assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
 }
 

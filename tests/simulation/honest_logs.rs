@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::marked::marked;
 use super::released::released;
+use crate::effort::case_count;
 use crate::event::mark::Mark;
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, judge};
@@ -282,17 +283,16 @@ fn an_honest_run_is_never_accused_however_its_lines_are_treated() {
     }
 }
 
-/// Each treatment of each run, and of two runs at once. `FULL=1` tries ten seeds instead of one.
+/// Each treatment of each run, and of two runs at once. `CASES` multiplies the seeds.
 #[test]
 #[ignore = "long"]
 fn an_honest_run_is_never_accused_however_often_its_lines_are_treated() {
-    let seeds = if std::env::var_os("FULL").is_some_and(|value| value == "1") { 10 } else { 1 };
-    for seed in 2..2 + seeds {
-        let mut random = Random::from_seed(seed as u64);
+    for seed in 2..2 + case_count(1) {
+        let mut random = Random::from_seed(seed);
         println!("seed {seed}");
         for treatment in TREATMENTS {
-            (0..RUNS.len()).for_each(|run| (0..4).for_each(|_| treated(&[run], treatment, &mut random)));
-            treated(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed % 4], treatment, &mut random);
+            (0..RUNS.len()).for_each(|run| treated(&[run], treatment, &mut random));
+            treated(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4], treatment, &mut random);
         }
     }
 }

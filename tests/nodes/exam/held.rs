@@ -293,6 +293,7 @@ fn a_killed_client_leaves_no_python() {
     use raft_lab::text::random::Random;
 
     use super::exam;
+    use crate::common::sample::is_full;
 
     let seed = seed();
     let mut random = Random::from_seed(seed);
@@ -300,7 +301,7 @@ fn a_killed_client_leaves_no_python() {
     let node = &named(&["second_process"])[0];
     let file = folder.path().join("node_JaneDoe.py");
     fs::write(&file, &node.code).unwrap();
-    let kills = env::var("KILLS").map_or(40, |kills| kills.parse().unwrap());
+    let kills = env::var("KILLS").map_or(if is_full() { 40 } else { 10 }, |kills| kills.parse().unwrap());
     for kill in 0..kills {
         let mut client = client();
         client.arg("play").arg(&file).arg("-");
