@@ -12,8 +12,8 @@ const REAL: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "r
 const RECORDED: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
 /// Runs a copy of `.ci/run`, which must fail. Returns its output, and the recorded calls.
-fn run_without_tools(ci: &str) -> (String, String) {
-    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci}/project"));
+fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci}{}/project", arguments.concat()));
     let _ = fs::remove_dir_all(&root);
     let bin = root.join("bin");
     fs::create_dir_all(&bin).unwrap();
@@ -27,7 +27,8 @@ fn run_without_tools(ci: &str) -> (String, String) {
     assert!(prepared.unwrap().success());
     RECORDED.iter().for_each(|name| symlink("../record", bin.join(name)).unwrap());
 
-    let output = Command::new(root.join(".ci/run")).env_clear().env("PATH", &bin).env("CI", ci).output().unwrap();
+    let mut run = Command::new(root.join(".ci/run"));
+    let output = run.args(arguments).env_clear().env("PATH", &bin).env("CI", ci).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(printed.contains("step \"setup\" failed") && printed.ends_with("\n0 passed, 1 failed\n"), "{printed}");
@@ -36,7 +37,7 @@ fn run_without_tools(ci: &str) -> (String, String) {
 
 #[test]
 fn run_lists_all_missing_tools_and_changes_nothing() {
-    let (printed, calls) = run_without_tools("false");
+    let (printed, calls) = run_without_tools("false", &[]);
     for part in ["apt-get install", " chromium-driver ", " mypy ", " docker-compose\n", "Compose 2", "start docker"] {
         assert!(printed.contains(part), "no {part:?} in\n{printed}");
     }
@@ -47,8 +48,15 @@ fn run_lists_all_missing_tools_and_changes_nothing() {
 
 #[test]
 fn run_installs_missing_tools_in_ci() {
-    let (printed, calls) = run_without_tools("true");
+    let (printed, calls) = run_without_tools("true", &[]);
     let installs = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
     assert!(calls.lines().any(installs), "{calls}");
     assert!(printed.contains("starting dockerd"), "{printed}");
+}
+
+#[test]
+fn full_run_requires_the_wasm_target() {
+    let (printed, _) = run_without_tools("false", &["--full"]);
+    let names_target = |line: &str| line.contains("rustup target add") && line.contains("wasm32-wasip1");
+    assert!(printed.lines().any(names_target), "{printed}");
 }
