@@ -57,7 +57,9 @@ fn a_thousand_long_lines_without_an_end() {
 const FEW_FILES: &str = "200";
 
 #[test]
+#[ignore = "needs prlimit"]
 fn idle_clients_make_room_and_busy_ones_do_not() {
+    require_open_files(550);
     let mut lab = Lab::prepare(3, &PATIENT);
     start_with_files(&mut lab, 1, FEW_FILES);
     lab.wait_until("node 1 answers", || lab.status(1));
@@ -105,7 +107,9 @@ fn idle_clients_make_room_and_busy_ones_do_not() {
 
 /// Python sends a call again if the connection closes without an answer: the string would be there twice.
 #[test]
+#[ignore = "needs prlimit"]
 fn a_call_under_way_keeps_its_place_in_a_crowd() {
+    require_open_files(300);
     let mut lab = Lab::prepare(3, &PATIENT);
     (1..=3).for_each(|node| start_with_files(&mut lab, node, FEW_FILES));
     lab.elect();
@@ -131,10 +135,11 @@ fn a_call_under_way_keeps_its_place_in_a_crowd() {
 /// Many clients read the list in a loop. It prints what that costs:
 /// `READERS=400 STRINGS=65000 cargo test --profile long --test nodes crowd::readers -- --ignored --nocapture`
 #[test]
-#[ignore = "long"]
+#[ignore = "long, needs prlimit"]
 fn readers_of_a_long_list_make_no_node_late_or_large() {
     let number = |name, default| std::env::var(name).ok().and_then(|given| given.parse().ok()).unwrap_or(default);
     let (readers, strings) = (number("READERS", 400), number("STRINGS", 63_000));
+    require_open_files(readers);
     let lab = Lab::start_with(3, &PATIENT);
     let leader = lab.wait_for_leader();
     let line = format!("append-to \"log\"{}", format!(" \"{}\"", "x".repeat(84)).repeat(700));
