@@ -195,10 +195,7 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         return near
 
     def _wait(self, writes: bool = False) -> None:
-        def ready() -> bool:
-            files = [self.fileno()]
-            return at_once([], files) if writes else at_once(files, [])
-        if self._timeout != 0 and not turns.until(ready, self._timeout):
+        if self._timeout != 0 and not turns.until(lambda: at_once(self.fileno(), writes), self._timeout):
             raise sockets.timeout('timed out')
 
     def _heard(self, data: Any) -> Any:

@@ -216,21 +216,20 @@ def held_select(read: Any, write: Any, other: Any, timeout: Optional[float] = No
     return real.select(read, write, other, 0)
 
 
-def at_once(read: Any, write: Any) -> bool:
-    """Whether a read of these files, or a write, returns at once."""
+def at_once(file: int, writes: bool = False) -> bool:
+    """Whether a read of this file, or a write, returns at once."""
     try:
-        if real.poll and max(read + write) >= 1024:     # too high for select()
+        if real.poll and file >= 1024:  # too high for select()
             poll = real.poll()
-            for file in read + write:
-                poll.register(file, select.POLLIN if file in read else select.POLLOUT)
+            poll.register(file, select.POLLOUT if writes else select.POLLIN)
             return bool(poll.poll(0))
-        return any(real.select(read, write, [], 0))
+        return any(real.select([], [file], [], 0) if writes else real.select([file], [], [], 0))
     except (OSError, ValueError):   # the read itself reports the error
         return True
 
 
 def held_read(file: int, size: int) -> bytes:
-    turns.until(lambda: at_once([file], []))
+    turns.until(lambda: at_once(file))
     data: bytes = real.read(file, size)
     return data
 
