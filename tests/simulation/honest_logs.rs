@@ -287,7 +287,7 @@ fn an_honest_run_is_never_accused_however_its_lines_are_treated() {
 #[test]
 #[ignore = "long"]
 fn an_honest_run_is_never_accused_however_often_its_lines_are_treated() {
-    for seed in 2..2 + case_count(1) {
+    for seed in 2..2 + case_count(2) {
         let mut random = Random::from_seed(seed);
         println!("seed {seed}");
         for treatment in TREATMENTS {
