@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use crate::disk::{Receiver, Sealed, SnapshotFile};
+use crate::disk::{Received, Receiver, Sealed, SnapshotFile};
 use crate::node::inbox::{Inbox, Incoming, SnapshotResult};
 use crate::node::limits::{LARGE_STACK, MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES};
 use crate::node::queue::Queue;
 use crate::node::threads;
+use crate::raft::ready::Input;
 use crate::types::message::StoreChunk;
 
 pub enum Job {
@@ -31,7 +32,7 @@ impl Job {
 }
 
 /// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk. The
-/// thread sends its results to `inbox` as [`Incoming::Snapshot`].
+/// thread sends its results to `inbox`.
 pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
     let worker_jobs = jobs.clone();
@@ -39,19 +40,25 @@ pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>
         let mut batch = Vec::new();
         while worker_jobs.take_all(&mut batch, None) {
             for job in batch.drain(..) {
-                let result = match job {
-                    Job::Write(writer) => SnapshotResult::Written(writer.write_temp_file()),
-                    Job::Verify(file) => SnapshotResult::Verified(file.verify()),
-                    Job::Store(chunk) => SnapshotResult::Stored(chunk.meta, chunk_writer.store(&chunk)),
-                    Job::Drop(value) => {
-                        drop(value);
-                        continue;
-                    }
-                };
-                inbox.push(Incoming::Snapshot(Box::new(result)));
+                match job {
+                    Job::Write(writer) => inbox.push(SnapshotResult::Written(writer.write_temp_file()).into()),
+                    Job::Verify(file) => inbox.push(SnapshotResult::Verified(file.verify()).into()),
+                    Job::Store(chunk) => inbox.push(store(&mut chunk_writer, &chunk)),
+                    Job::Drop(value) => drop(value),
+                }
             }
         }
     };
     threads::spawn("snapshots", LARGE_STACK, work)?;
     Ok(jobs)
+}
+
+fn store(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
+    let meta = chunk.meta;
+    match chunk_writer.store(chunk) {
+        Ok(Received::Through(through)) => Incoming::Input(Input::ChunkStored { meta, through }),
+        Ok(Received::Broken(why)) => Incoming::Input(Input::SnapshotBroken { meta, why }),
+        Ok(Received::Whole(snapshot)) => SnapshotResult::Received(meta, Ok(*snapshot)).into(),
+        Err(error) => SnapshotResult::Received(meta, Err(error)).into(),
+    }
 }
