@@ -1,19 +1,20 @@
 //! The nodes of a story are honest. A message that can be read but that no node would send must do no harm, either.
 //! Both peers of node_1 send everything that the wire allows, at random, with disks that come and go, snapshots that
-//! are made and sent, and restarts.
+//! are made and sent, and restarts. These tests call the algorithm directly, as a user of the library does.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::effort::case_count;
 use crate::event::PeerState;
-use crate::raft::ready::{Effect, Input, Refusal};
+use crate::raft::ready::{Committed, Effect, Input, Refusal};
 use crate::raft::rules::Paper;
 use crate::raft::{Config, Raft};
 use crate::text::random::Random;
 use crate::types::message::{Body, Conflict, Message, StoreChunk};
 use crate::types::{
     ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, KeyWrite, MAX_NUMBER, MAX_VALUES, NodeId,
-    Persistent, Role, SnapshotMeta, Term, WriteKind,
+    Persistent, Role, SnapshotMeta, Term, Token, WriteKind,
 };
 
 const TWO: NodeId = NodeId(2);
@@ -27,6 +28,10 @@ fn hello(node: NodeId, disk: DiskId) -> Hello {
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
 }
 
+fn from_node_2(body: Body) -> Input {
+    Input::Message { from: hello(TWO, DiskId(2)), message: Message { term: 1, body } }
+}
+
 /// A node, its disk as a start after a crash would read it, and the snapshot on it.
 struct Life {
     raft: Raft,
@@ -34,6 +39,10 @@ struct Life {
     disk: Persistent,
     snapshot: Option<SnapshotMeta>,
     config: Config,
+    /// The requests that have a result.
+    answered: BTreeSet<Token>,
+    /// If set, it collects the reports of finished syncs, which a caller with a disk thread would deliver later.
+    late_syncs: Option<Vec<Input>>,
 }
 
 impl Life {
@@ -50,10 +59,27 @@ impl Life {
             rules: &Paper,
         };
         let raft = Raft::new(config.clone(), Persistent::default(), None, Duration::ZERO).0;
-        Life { raft, now: Duration::ZERO, disk: Persistent::default(), snapshot: None, config }
+        Life {
+            raft,
+            now: Duration::ZERO,
+            disk: Persistent::default(),
+            snapshot: None,
+            config,
+            answered: BTreeSet::new(),
+            late_syncs: None,
+        }
+    }
+
+    fn leader(random: &mut Random) -> Life {
+        let mut life = Life::new(false);
+        life.act(random, vec![Input::ElectionTimeout]);
+        life.act(random, vec![from_node_2(Body::RequestVoteReply { granted: true })]);
+        assert_eq!(life.raft.role(), Role::Leader);
+        life
     }
 
     fn restart(&mut self) {
+        self.late_syncs = None;
         self.raft = Raft::new(self.config.clone(), self.disk.clone(), self.snapshot, self.now).0;
         assert_eq!(self.raft.log().last(), self.disk.last());
     }
@@ -68,6 +94,12 @@ impl Life {
             }
             let mut applied = None;
             for effect in unsynced.after_sync() {
+                if let Effect::Refuse(token, _)
+                | Effect::Serve(token)
+                | Effect::Apply(Committed { token: Some(token), .. }) = effect
+                {
+                    assert!(self.answered.insert(token), "request {token} has a second result");
+                }
                 match effect {
                     Effect::Install(meta) => {
                         if self.disk.base != meta.last {
@@ -81,6 +113,9 @@ impl Life {
                     }
                     Effect::StoreChunk(chunk) => inputs.push(stored(random, &chunk)),
                     Effect::Refuse(_, refusal) => refusals.push(refusal),
+                    Effect::Step(input @ Input::Persisted { .. }) => {
+                        self.late_syncs.as_mut().unwrap_or(&mut inputs).push(input)
+                    }
                     Effect::Step(input) => inputs.push(input),
                     _ => {}
                 }
@@ -89,8 +124,14 @@ impl Life {
         refusals
     }
 
+    fn finish_syncs(&mut self, random: &mut Random) {
+        let inputs = self.late_syncs.take().unwrap_or_default();
+        self.act(random, inputs);
+    }
+
     /// Makes a snapshot of what is committed, if it has anything new.
     fn compact(&mut self, random: &mut Random) {
+        self.finish_syncs(random);
         let (base, commit) = (self.raft.log().base().index, self.raft.commit_index());
         if commit == base {
             return;
@@ -227,6 +268,8 @@ fn whatever_a_peer_says_nothing_panics() {
                     made += u64::from(life.raft.log().base() > base);
                     continue;
                 }
+                3..6 => _ = life.late_syncs.get_or_insert_default(),
+                6..18 => life.finish_syncs(&mut random),
                 _ => {}
             }
             let inputs = (0..=random.below(3)).map(|n| some_input(&mut random, &life, 10 * token + n)).collect();
@@ -243,14 +286,31 @@ fn whatever_a_peer_says_nothing_panics() {
 /// What waits for a majority is limited by its memory, not by its text: a thousand empty strings take 48 KiB.
 #[test]
 fn a_leader_without_a_majority_refuses_more_than_it_can_hold() {
-    let (mut random, mut life) = (Random::from_seed(0), Life::new(false));
-    let vote = Message { term: 1, body: Body::RequestVoteReply { granted: true } };
-    life.act(&mut random, vec![Input::ElectionTimeout]);
-    life.act(&mut random, vec![Input::Message { from: hello(TWO, DiskId(2)), message: vote }]);
-    assert_eq!(life.raft.role(), Role::Leader);
+    let mut random = Random::from_seed(0);
+    let mut life = Life::leader(&mut random);
     let write = KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], plain: false };
     let command = Command::Write { session: None, write: write.into() };
     let puts = (1..=2_000).map(|token| Input::Propose { token, command: command.clone() }).collect();
     let refusals = life.act(&mut random, puts);
     assert!(refusals.len() > 600 && refusals.iter().all(|why| *why == Refusal::Busy), "{}", refusals.len());
+}
+
+/// The raft loop blocks during a sync, but a user of the library may sync in another thread (thesis §10.2.1).
+#[test]
+fn leader_counts_its_own_copy_only_once_it_is_durable() {
+    let mut random = Random::from_seed(0);
+    let mut life = Life::leader(&mut random);
+    let durable = life.raft.log().last().index;
+    life.act(&mut random, vec![from_node_2(Body::Matched { index: durable, round: 0 })]);
+    life.late_syncs = Some(Vec::new());
+    for token in [1, 2] {
+        life.act(&mut random, vec![Input::Propose { token, command: proposal() }]);
+    }
+    life.act(&mut random, vec![from_node_2(Body::Matched { index: durable + 2, round: 0 })]);
+    let mut commits = vec![life.raft.commit_index()];
+    for synced in life.late_syncs.take().unwrap() {
+        life.act(&mut random, vec![synced]);
+        commits.push(life.raft.commit_index());
+    }
+    assert_eq!(commits, [durable, durable + 1, durable + 2]);
 }
