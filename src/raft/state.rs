@@ -195,7 +195,7 @@ pub struct MissingEntry {
     pub is_reported: bool,
 }
 
-/// Bugs that the simulation injects by changing the state before or after a step.
+/// Bugs that the simulation injects by changing the state between two steps.
 #[cfg(test)]
 #[cfg(feature = "client")]
 #[path = "../../tests/simulation/planted.rs"]

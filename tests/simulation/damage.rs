@@ -64,8 +64,6 @@ impl World {
             return Ok(());
         };
         let (node, disk) = (self.nodes[n].id, &self.disks[n]);
-        let news = disk.durable.entries.iter().filter(|entry| entry.id.index > self.judge.committed.len() as Index);
-        self.judge.knows_committed(node, news.collect::<Vec<_>>().into_iter(), &self.disks)?;
         let kept = disk.durable.entries.iter().take_while(|entry| damaged.durable.has(entry.id)).count() as Index;
         let lost = disk.durable.base.index + kept + 1..=committed.index;
         let (term, end) = (damaged.durable.current_term, damaged.durable.last());

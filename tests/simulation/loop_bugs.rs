@@ -1,0 +1,68 @@
+//! The bugs marked "loop" in `bugs.rs`. They change the recorded operations of an iteration before these are replayed,
+//! so the raft loop needs no code for them.
+
+use super::bugs::Mutant;
+use super::io::{Operation, SimIo};
+use crate::disk::DiskError;
+use crate::node::inbox::Incoming;
+use crate::node::raft_loop::RaftLoop;
+use crate::node::raft_loop::replica::Replica;
+use crate::types::message::{Body, Message};
+use crate::types::{Record, Role};
+
+/// Runs one iteration with this bug.
+pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
+    let Replica { raft, io, store, .. } = &mut process.replica;
+    let inputs = io.inbox.iter().filter_map(|item| if let Incoming::Input(input) = item { Some(input) } else { None });
+    let plant_in_state = raft.plant(bug, inputs.collect());
+    let old_store = (bug == Mutant::InstallNotLoaded).then(|| store.clone());
+
+    let result = process.run_once();
+
+    let Replica { raft, io, store, .. } = &mut process.replica;
+    plant_in_state(raft);
+    let mut operations = Vec::from(std::mem::take(&mut io.operations));
+    for step in operations.split_mut(|operation| matches!(operation, Operation::EndOfStep)) {
+        reorder_or_skip(bug, step, raft.role());
+    }
+    for operation in &mut operations {
+        match (bug, operation) {
+            (Mutant::AckOwnLastIndex, Operation::Send(_, Message { body: Body::Matched { index, .. }, .. }, _)) => {
+                *index = raft.log().last().index;
+            }
+            // The skipped sync completes before the next write.
+            (Mutant::UnsyncedSelfAck, operation @ Operation::SyncStatus(Some(_))) => *operation = Operation::Sync,
+            (Mutant::RotationDropsEntries, Operation::Rotate(opening)) => {
+                opening.retain(|record| !matches!(record, Record::Entry(_)));
+            }
+            (Mutant::InstallNotLoaded, Operation::Write(_, Some(_))) => *store = old_store.clone().unwrap_or_default(),
+            _ => {}
+        }
+    }
+    io.operations = operations.into();
+    result
+}
+
+/// Changes the operations of one step.
+fn reorder_or_skip(bug: Mutant, step: &mut [Operation], role: Role) {
+    let writes_only = |is_kind: fn(&Record) -> bool| {
+        step.iter().any(|operation| matches!(operation, Operation::Write(records, _) if records.iter().all(is_kind)))
+    };
+    let is_vote = writes_only(|record| matches!(record, Record::Vote { .. }));
+    let is_own_copy = role == Role::Leader && writes_only(|record| matches!(record, Record::Entry(_)));
+    step.sort_by_key(|operation| match (bug, operation) {
+        (Mutant::SpeaksBeforeSync, Operation::Send(..)) | (Mutant::CommittedBeforeSync, Operation::SaveCommit(_)) => 0,
+        _ => 1,
+    });
+    for operation in step {
+        let is_skipped = match (bug, &operation) {
+            (Mutant::VoteNotWritten, Operation::Write(..)) | (Mutant::DoubleVoteRestart, Operation::Sync) => is_vote,
+            (Mutant::UnsyncedSelfAck, Operation::Sync) => is_own_copy,
+            (Mutant::CommittedNotWritten, Operation::SaveCommit(_)) => true,
+            _ => false,
+        };
+        if is_skipped {
+            *operation = Operation::Wait(0);
+        }
+    }
+}

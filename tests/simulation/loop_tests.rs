@@ -1,0 +1,109 @@
+//! Tests of the raft loop's timing, in simulated clusters without random faults.
+
+use std::collections::BTreeSet;
+
+use super::chronicle::Chronicle;
+use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
+use super::world::World;
+use crate::event::Fact;
+use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
+use crate::session::change::Change;
+use crate::text::random::Random;
+
+/// 3.1 to 3.5 s with the lab's timers, so that two syncs take longer than the minimum election timeout.
+const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
+
+/// Returns an idle cluster of three nodes, and its leader.
+fn cluster(seed: u64) -> (World, usize) {
+    let mut random = Random::from_seed(seed);
+    let drawn = Profile::like_tcp(Profile::draw(&mut random), &mut random);
+    let profile =
+        Profile { size: 3, pre_vote: true, lab_timers: false, delay: (5, 50), sync: (5, 5), faults: vec![], ..drawn };
+    let mut world = World::of(random, profile, None, true, Chronicle::whole());
+    world.clients.stopped = true;
+    world.add_caller();
+    run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
+    let leader = world.leader().expect("a leader is elected");
+    (world, leader)
+}
+
+fn run_for(world: &mut World, time: Micros) {
+    let end = world.now + time;
+    // An event at the end keeps the time from jumping past it.
+    world.wake_caller(0, time);
+    while world.now < end {
+        world.step().unwrap();
+    }
+}
+
+/// Sends an append to the node, and then runs the cluster for this long.
+fn append(world: &mut World, node: usize, time: Micros) {
+    world.stranger_asks(node, Change::Append(format!("at {}", world.now).into()).request(None));
+    run_for(world, time);
+}
+
+#[test]
+fn leader_keeps_its_term_while_replies_wait_for_a_slow_sync() {
+    for seed in 0..4 {
+        let (mut world, leader) = cluster(seed);
+        world.profile.sync = SLOW_SYNC;
+        for _ in 0..200 {
+            let pause = between(&mut world.random, (MS, 60 * MS));
+            append(&mut world, leader, pause);
+            assert_eq!(world.leader(), Some(leader), "seed {seed}, at {} µs", world.now);
+        }
+    }
+}
+
+#[test]
+fn busy_leader_steps_down_if_it_receives_nothing() {
+    let (mut world, leader) = cluster(0);
+    world.profile.sync = SLOW_SYNC;
+    // The followers still receive its messages, so they start no election.
+    world.nodes.iter().for_each(|node| world.network.cut(node.id, world.nodes[leader].id));
+    let deadline = world.now + ELECTION_TIMEOUT.0 + SLOW_SYNC.1;
+    while world.now < deadline {
+        append(&mut world, leader, MS);
+    }
+    assert_ne!(world.leader(), Some(leader));
+}
+
+#[test]
+fn appends_that_arrive_during_a_group_commit_share_one_step() {
+    let delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
+    // Returns the number of entries in each step, for appends that arrive while no entry can be committed.
+    let batch_sizes = |extra_clients| {
+        let (mut world, leader) = cluster(0);
+        world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
+        append(&mut world, leader, 10 * delay);
+        world.network.keep_only(|_, _| false);
+        world.chronicle = Chronicle::whole();
+        (0..7).for_each(|_| append(&mut world, leader, delay * 3 / 10));
+        run_for(&mut world, delay);
+        let lines = world.chronicle.events().filter_map(|event| match &event.fact {
+            Fact::Append { span, .. } => Some((event.at, span.count())),
+            _ => None,
+        });
+        let lines: Vec<_> = lines.collect();
+        lines.chunk_by(|a, b| a.0 == b.0).map(|step| step.iter().map(|line| line.1).sum()).collect::<Vec<u64>>()
+    };
+    assert_eq!(batch_sizes(0), [1; 7]);
+    assert_eq!(batch_sizes(GROUP_COMMIT_THRESHOLD), [1, 4, 2]);
+}
+
+#[test]
+fn busy_follower_redirects_an_append_within_two_syncs() {
+    let (mut world, leader) = cluster(0);
+    let follower = (leader + 1) % 3;
+    world.nodes[follower].slow_disk_until = Micros::MAX;
+    append(&mut world, leader, MS);
+    world.chronicle = Chronicle::whole();
+    append(&mut world, follower, MS);
+    (0..100).for_each(|_| append(&mut world, leader, 10 * MS));
+
+    let lines: Vec<_> = world.chronicle.events().filter(|event| event.node == world.nodes[follower].id).collect();
+    let redirect = lines.iter().position(|event| event.to_string().contains("redirected")).expect("a redirect");
+    let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, Fact::Append { .. }));
+    // The lines of one step, and so of one sync, have the same time.
+    assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
+}
