@@ -30,12 +30,7 @@ impl Raft {
         let snapshot_bytes = self.snapshot.map_or(0, |meta| meta.bytes);
         let is_due =
             files.is_snapshot_due(snapshot_bytes, self.last_applied - base, last - base, self.is_sending_snapshot());
-        self.compactable_index().filter(|_| is_due)
-    }
-
-    /// Returns the last applied index, unless the current snapshot already covers it.
-    pub(crate) fn compactable_index(&self) -> Option<Index> {
-        Some(self.last_applied).filter(|applied| *applied > self.log.base().index)
+        (is_due && self.last_applied > base).then_some(self.last_applied)
     }
 
     /// Returns the metadata of the current snapshot, if there is one.
