@@ -83,6 +83,8 @@ fn idle_clients_make_room_and_busy_ones_do_not() {
             let _ = client.send_bytes(b"append \"");
             half.push(client);
         }
+        // A connection is idle until the node has read from it, so a probe that follows at once may always evict one.
+        thread::sleep(Duration::from_millis(half.len() as u64));
         let answer = ask(&mut lab.open(1), "status");
         if answer.starts_with("error ") {
             let output = played::client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
