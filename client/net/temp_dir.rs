@@ -12,6 +12,7 @@ use std::process::{Child, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use raft_lab::files;
 use raft_lab::program::again;
 use raft_lab::text::random::Random;
 
@@ -77,7 +78,7 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
     let mut done_signal = Vec::new();
     let _ = io::stdin().read_to_end(&mut done_signal);
     for _ in 0..MAX_ATTEMPTS {
-        let _ = fs::remove_dir_all(&dir);
+        let _ = files::remove_dir_all(&dir);
         if !done_signal.is_empty() {
             break;
         }

@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process;
 
+use raft_lab::files;
 use raft_lab::text::plain;
 
 use super::container;
@@ -57,7 +58,7 @@ struct New {
 impl Drop for New {
     fn drop(&mut self) {
         if !self.existed && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
-            let _ = fs::remove_file(&self.path);
+            let _ = files::remove_file(&self.path);
         }
     }
 }
@@ -171,7 +172,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let written = File::create_new(&temp_path).and_then(|mut file| {
         let permissions = fs::metadata(path)?.permissions();
         let written = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));
-        written.and_then(|()| fs::rename(&temp_path, path)).inspect_err(|_| _ = fs::remove_file(&temp_path))
+        written.and_then(|()| files::rename(&temp_path, path)).inspect_err(|_| _ = files::remove_file(&temp_path))
     });
     match written {
         // No file can be created in this folder, or the file itself is mounted.

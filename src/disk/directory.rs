@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::{DiskError, IoContext};
 use super::log_text::{FIRST_FILE, wal_name};
+use crate::files;
 use crate::text::number;
 
 const LOCK_FILE: &str = "lock";
@@ -77,7 +78,7 @@ pub(super) fn prune(dir: &Path, snapshot: u64) {
     let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
     let snapshots = files.snapshots.iter().filter(|number| **number < snapshot);
     for path in wals.chain(snapshots.map(|number| dir.join(snapshot_name(*number)))) {
-        let _ = fs::remove_file(path);
+        let _ = files::remove_file(&path);
     }
 }
 
@@ -88,13 +89,13 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     let temp_path = path.with_file_name(name);
     let result = File::create(&temp_path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     result.context("write the file", &temp_path)?;
-    fs::rename(&temp_path, path).context("rename the file", &temp_path)?;
+    files::rename(&temp_path, path).context("rename the file", &temp_path)?;
     path.parent().map_or(Ok(()), sync)
 }
 
 /// Removes a file. A missing file is not an error.
 pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
-    match fs::remove_file(path) {
+    match files::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(DiskError::io(path, "remove the file", &error)),
         _ => Ok(()),
     }

@@ -5,7 +5,7 @@
 //!
 //! Both kinds have a temporary name until the Raft loop makes them the current [`SnapshotFile`].
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -13,6 +13,7 @@ use std::sync::Mutex;
 use super::directory::{self, snapshot_name};
 use super::error::{DiskError, IoContext};
 use super::log_text::LogEnd;
+use crate::files;
 use crate::store::Store;
 use crate::store::snapshot::{self, SnapshotError};
 use crate::text::checksum::crc32;
@@ -132,14 +133,14 @@ struct TempFile(PathBuf);
 impl TempFile {
     /// Renames the file. The new name is not durable until the directory is synced.
     fn rename(self, to: &Path) -> Result<(), DiskError> {
-        fs::rename(&self.0, to).context(&format!("rename it to {}", to.display()), &self.0)
+        files::rename(&self.0, to).context(&format!("rename it to {}", to.display()), &self.0)
     }
 }
 
 impl Drop for TempFile {
     fn drop(&mut self) {
         // Errors are ignored: after `rename` the path no longer exists, and startup removes any leftover file.
-        let _ = fs::remove_file(&self.0);
+        let _ = files::remove_file(&self.0);
     }
 }
 

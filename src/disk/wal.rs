@@ -17,7 +17,7 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::committed::CommitFile;
 use super::directory;
@@ -25,6 +25,7 @@ use super::error::{DiskError, IoContext, is_out_of_space};
 use super::log_text::{self, LogEnd, OPENING_BATCH, wal_name};
 use super::record::Owner;
 use super::snapshots::{Made, Sealed, SnapshotFile, Stored, TempSnapshot};
+use crate::files::retry;
 use crate::store::Store;
 use crate::types::Record;
 
@@ -35,9 +36,8 @@ const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
 /// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
 const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
-/// How long a write is retried while the disk is full, and the delay between attempts.
+/// How long a write is retried while the disk is full.
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
-const RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The capacity to which the write buffer shrinks after a large batch.
 const RETAINED_BUFFER_BYTES: usize = 1024 * 1024;
@@ -317,13 +317,7 @@ impl Wal {
 /// Writes `bytes` at `offset`. If the disk is full, retries for up to `DISK_FULL_TIMEOUT`, because the cause may be an
 /// oversized snapshot that is about to be deleted.
 pub(super) fn write_at(file: &mut (impl Write + Seek), offset: u64, bytes: &[u8]) -> io::Result<()> {
-    let start = Instant::now();
-    loop {
-        match file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes)) {
-            Err(error) if is_out_of_space(&error) && start.elapsed() < DISK_FULL_TIMEOUT => thread::sleep(RETRY_DELAY),
-            result => return result,
-        }
-    }
+    retry(DISK_FULL_TIMEOUT, is_out_of_space, || file.seek(SeekFrom::Start(offset)).and_then(|_| file.write_all(bytes)))
 }
 
 /// Returns the base of an opening batch: the last entry before the new file, and the log's checksum up to that entry.

@@ -23,13 +23,14 @@ mod turns;
 mod version;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::{fmt, fs};
 
 use connections::{HeldConnection, HeldMessage, rounds_to_seconds};
 use control::{ControlConnection, ControlListener};
 use fork_server::ForkServer;
+use raft_lab::files;
 use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
 
@@ -176,7 +177,7 @@ impl World {
         for process in self.nodes.values().filter_map(|node| node.processes.first()?.as_ref()) {
             self.fork_server.kill(process.pid);
         }
-        let _ = fs::remove_dir_all(self.story_dir());
+        let _ = files::remove_dir_all(&self.story_dir());
         self.story_number += 1;
         self.limits = Limits::PAGE;
         (self.history, self.page_writer, self.counters) =
