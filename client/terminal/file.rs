@@ -101,7 +101,8 @@ impl OutputKind {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(refuse("is being written by another process".to_string()));
         }
-        let path = fs::canonicalize(path).map_err(write_error)?;
+        // A link's target is replaced, not the link. `canonicalize` fails on some RAM disks of Windows.
+        let path = if path.is_symlink() { fs::canonicalize(path).map_err(write_error)? } else { path.to_owned() };
         Ok(match head.is_empty() {
             true => Destination::New(New { path, file, existed: metadata.is_ok() }),
             false => Destination::Replaced(path, file, String::new()),

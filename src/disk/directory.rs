@@ -133,6 +133,10 @@ pub(super) fn sync(dir: &Path) -> Result<(), DiskError> {
 /// Syncs all ancestors of `dir`, since an earlier process may have created any of them and been killed before syncing.
 /// Skips an ancestor that does not permit or support a sync, because this program cannot have created such a directory.
 pub(super) fn sync_parents(dir: &Path) -> Result<(), DiskError> {
+    // Only Unix syncs directories, and `canonicalize` fails on some RAM disks of Windows.
+    if !cfg!(unix) {
+        return Ok(());
+    }
     let absolute = dir.canonicalize().context("find the directory", dir)?;
     for parent in absolute.ancestors().skip(1) {
         match sync_dir(parent) {
