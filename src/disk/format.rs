@@ -41,15 +41,17 @@ const V1_RECORD_PREFIX: &str = "peer ";
 /// Fails if the file contains a newer version, or is unreadable or malformed.
 pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
     let path = dir.join(FILE_NAME);
-    let text = match fs::read_to_string(&path) {
+    let bytes = match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        text => text.context("read the format of the directory", &path)?,
+        bytes => bytes.context("read the format of the directory", &path)?,
     };
+    let text = String::from_utf8_lossy(&bytes);
     match text.trim().parse::<u64>() {
         Ok(format) if format > FORMAT => Err(DiskError::new(
             dir,
             format!("the directory has format {format}, and this program knows the formats up to {FORMAT}"),
-            "a newer version wrote this directory; run that version",
+            "a newer version wrote this directory; run that version. If none did, the file `format` is damaged: \
+             remove it",
         )),
         Ok(format) => Ok(format == FORMAT),
         Err(_) => Err(DiskError::new(

@@ -123,3 +123,17 @@ fn format_is_recorded_and_a_newer_one_is_rejected() {
         assert!(error.contains(&expected) && error.lines().count() == usize::from(!expected.is_empty()), "{error}");
     }
 }
+
+#[test]
+fn damaged_format_file_gets_advice_that_works() {
+    let dir = TempDir::new();
+    let (disk, path) = (open_node(&dir, 1).disk, dir.0.join(FILE_NAME));
+    for bit in 0..16 {
+        fs::write(&path, (u16::from_le_bytes(*b"2\n") ^ 1 << bit).to_le_bytes()).unwrap();
+        if let Err(error) = open(&dir.0, NodeId(1), 3) {
+            assert!(error.help.contains("remove"), "bit {bit}: {error}");
+            fs::remove_file(&path).unwrap();
+        }
+        assert_eq!(open_node(&dir, 1).disk, disk);
+    }
+}
