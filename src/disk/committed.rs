@@ -10,7 +10,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, Write};
 use std::path::Path;
 
-use super::directory;
+use super::directory::{self, DataDir};
 use super::error::DiskError;
 use super::log_text::LogEnd;
 use crate::text::Tokens;
@@ -41,10 +41,10 @@ impl CommitFile {
 
 /// Removes the file if it holds a saved commit, and then returns a message for the operator. Call this when the log is
 /// lost, before a new log is written. Otherwise a crash could leave the stale file next to the new log.
-pub(super) fn discard(dir: &Path) -> Result<Option<String>, DiskError> {
+pub(super) fn discard(dir: &DataDir) -> Result<Option<String>, DiskError> {
     let (path, (_, saved)) = (dir.join(FILE_NAME), CommitFile::open(dir));
     let Some(LogEnd { last, .. }) = saved else { return Ok(None) };
-    directory::remove(&path)?;
+    dir.remove(&path)?;
     directory::sync(dir)?;
     Ok(Some(format!(
         "{}: discarded: it names entry {last}, but the log is gone, so this is a new disk",

@@ -1,15 +1,22 @@
-//! File system helpers for the data directory: creating, locking, listing and syncing it.
+//! The data directory: locking, listing and syncing it, and creating, renaming and removing its files.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::error::{DiskError, IoContext};
 use super::log_text::{FIRST_FILE, wal_name};
+use super::ownership::{CheckError, FileId};
 use crate::files;
 use crate::text::number;
 
 const LOCK_FILE: &str = "lock";
+
+/// How long a change of the directory waits for a conclusive check. The raft loop checks before it starts a snapshot
+/// step, so only an error that begins during that step causes a wait.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The name prefixes of this program's `.tmp` files.
 const TEMP_PREFIXES: [&str; 4] = ["snapshot.", "received.", "wal.", "format."];
@@ -53,14 +60,9 @@ impl Files {
     }
 }
 
-pub(super) fn open_log(path: &Path, create: bool) -> Result<File, DiskError> {
-    let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(path);
-    file.context("open the log", path)
-}
-
 /// Reads a log file up to its reported length. Reading until EOF would never finish on a device such as `/dev/full`.
 pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
-    let file = open_log(path, false)?;
+    let file = OpenOptions::new().read(true).write(true).open(path).context("open the log", path)?;
     let read = || {
         let len = file.metadata()?.len();
         let mut bytes = Vec::new();
@@ -71,51 +73,95 @@ pub(super) fn read_log(path: &Path) -> Result<Vec<u8>, DiskError> {
     read().context("read the log", path)
 }
 
-/// Removes the log files and snapshots numbered below `snapshot`. Errors are ignored: a leftover file only
-/// wastes space until the next startup removes it.
-pub(super) fn prune(dir: &Path, snapshot: u64) {
-    let Ok(files) = Files::try_list(dir) else { return };
-    let wals = files.wals.iter().filter(|number| **number < snapshot).map(|number| dir.join(wal_name(*number)));
-    let snapshots = files.snapshots.iter().filter(|number| **number < snapshot);
-    for path in wals.chain(snapshots.map(|number| dir.join(snapshot_name(*number)))) {
-        let _ = files::remove_file(&path);
+/// The path of a data directory. Before a method creates, renames or removes a file, it checks that the path still
+/// leads to the directory that this node has locked.
+#[derive(Clone, Debug)]
+pub(super) struct DataDir {
+    path: PathBuf,
+    lock_id: Option<FileId>,
+}
+
+impl Deref for DataDir {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.path
     }
 }
 
-/// Atomically replaces the contents of a file, by writing and syncing a temporary file and then renaming it.
-pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".tmp");
-    let temp_path = path.with_file_name(name);
-    let result = File::create(&temp_path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    result.context("write the file", &temp_path)?;
-    files::rename(&temp_path, path).context("rename the file", &temp_path)?;
-    path.parent().map_or(Ok(()), sync)
-}
-
-/// Removes a file. A missing file is not an error.
-pub(super) fn remove(path: &Path) -> Result<(), DiskError> {
-    match files::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(DiskError::io(path, "remove the file", &error)),
-        _ => Ok(()),
+impl DataDir {
+    /// Creates the directory if needed, and locks it. The kernel releases the lock when the returned file is closed,
+    /// even if the process is killed.
+    pub(super) fn lock(dir: &Path) -> Result<(DataDir, File), DiskError> {
+        fs::create_dir_all(dir).context("create the directory", dir)?;
+        let path = dir.join(LOCK_FILE);
+        let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+        let file = file.context("open the lock file", &path)?;
+        match file.try_lock() {
+            Ok(()) => Ok((DataDir { path: dir.to_owned(), lock_id: Some(FileId::of(&file, &path)?) }, file)),
+            Err(TryLockError::WouldBlock) => Err(DiskError::new(
+                dir,
+                "the directory is in use by another node",
+                "stop that node, or choose another directory with --data-dir",
+            )),
+            Err(TryLockError::Error(error)) => Err(lock_error(dir, &error)),
+        }
     }
-}
 
-/// Creates the directory if needed, and locks it. The kernel releases the lock when the returned file is closed, even
-/// if the process is killed.
-pub(super) fn lock(dir: &Path) -> Result<File, DiskError> {
-    fs::create_dir_all(dir).context("create the directory", dir)?;
-    let path = dir.join(LOCK_FILE);
-    let file =
-        OpenOptions::new().write(true).create(true).truncate(false).open(&path).context("open the lock file", &path)?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(DiskError::new(
-            dir,
-            "the directory is in use by another node",
-            "stop that node, or choose another directory with --data-dir",
-        )),
-        Err(TryLockError::Error(error)) => Err(lock_error(dir, &error)),
+    /// Returns a directory without checks, for the released `Receiver::new`, which gets only a path.
+    pub(super) fn unchecked(dir: &Path) -> DataDir {
+        DataDir { path: dir.to_owned(), lock_id: None }
+    }
+
+    pub(super) fn check(&self) -> Result<(), CheckError> {
+        self.lock_id.map_or(Ok(()), |id| id.check(&self.join(LOCK_FILE)).map(drop))
+    }
+
+    fn wait_for_check(&self) -> Result<(), DiskError> {
+        let is_inconclusive = |error: &CheckError| matches!(error, CheckError::Inconclusive(_));
+        files::retry(CHECK_TIMEOUT, is_inconclusive, || self.check()).map_err(CheckError::into_inner)
+    }
+
+    /// Opens a file for reading and writing. `options` says how to create it, and `action` describes that in an error.
+    pub(super) fn open(&self, path: &Path, options: &mut OpenOptions, action: &str) -> Result<File, DiskError> {
+        self.wait_for_check()?;
+        options.read(true).write(true).open(path).context(action, path)
+    }
+
+    /// Renames a file, and syncs the directory.
+    pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        self.wait_for_check()?;
+        files::rename(from, to).context(&format!("rename it to {}", to.display()), from)?;
+        sync(self)
+    }
+
+    /// Removes a file. A missing file is not an error.
+    pub(super) fn remove(&self, path: &Path) -> Result<(), DiskError> {
+        self.wait_for_check()?;
+        match files::remove_file(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            result => result.context("remove the file", path),
+        }
+    }
+
+    /// Atomically replaces the contents of a file, by writing and syncing a temporary file and then renaming it.
+    pub(super) fn replace(&self, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
+        let temp_path = path.with_added_extension("tmp");
+        let mut file = self.open(&temp_path, File::options().create(true).truncate(true), "write the file")?;
+        file.write_all(bytes).and_then(|()| file.sync_all()).context("write the file", &temp_path)?;
+        drop(file);
+        self.rename(&temp_path, path)
+    }
+
+    /// Removes the log files and snapshots numbered below `snapshot`. Errors are ignored: a leftover file only wastes
+    /// space until the next snapshot or startup removes it.
+    pub(super) fn prune(&self, snapshot: u64) {
+        let Ok(files) = Files::try_list(self) else { return };
+        let wals = files.wals.into_iter().filter(|number| *number < snapshot).map(wal_name);
+        let snapshots = files.snapshots.into_iter().filter(|number| *number < snapshot).map(snapshot_name);
+        for name in wals.chain(snapshots) {
+            let _ = self.remove(&self.join(name));
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::directory::{self, Files, snapshot_name};
+use super::directory::{self, DataDir, Files, snapshot_name};
 use super::error::{DiskError, IoContext, corrupt};
 use super::log_text::{self, RecordPosition, wal_name};
 use super::record::{self, Owner};
@@ -63,8 +63,8 @@ pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
 }
 
 /// Writes the current version to the `format` file.
-pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
-    directory::replace(&dir.join(FILE_NAME), format!("{FORMAT}\n").as_bytes())
+pub(super) fn write_version(dir: &DataDir) -> Result<(), DiskError> {
+    dir.replace(&dir.join(FILE_NAME), format!("{FORMAT}\n").as_bytes())
 }
 
 /// Converts all files of an older format to the current one. Returns whether any file was converted.
@@ -73,7 +73,7 @@ pub(super) fn write_version(dir: &Path) -> Result<(), DiskError> {
 /// Fails without changing anything if a file is corrupt or unreadable, or if `check_owner` rejects the owner of a log
 /// file. If a write fails, some files may already be replaced, and the next startup converts the rest.
 pub(super) fn upgrade(
-    dir: &Path,
+    dir: &DataDir,
     files: &Files,
     check_owner: impl Fn(&Owner) -> Result<(), DiskError>,
 ) -> Result<bool, DiskError> {
@@ -99,7 +99,7 @@ pub(super) fn upgrade(
         replacements.extend(converted.map(|log| (path, log)));
     }
     for (path, bytes) in &replacements {
-        directory::replace(path, bytes)?;
+        dir.replace(path, bytes)?;
     }
     Ok(!replacements.is_empty())
 }

@@ -55,6 +55,8 @@
 //!   the last batch before the node uses it, because after a kill or a failed sync it may exist only in the page cache.
 //! - A torn final write is truncated and reported. Any other corruption is an error, because a node that has lost
 //!   acknowledged state must not rejoin the cluster.
+//! - Before a file is created, renamed or removed, `lock` must still be the file that this node has locked
+//!   (`ownership.rs`).
 //!
 //! # Limitations
 //!
@@ -62,6 +64,7 @@
 //! disk that falsely reports a sync, or a WAL that was replaced by an older copy. In these cases, the Raft core notices
 //! the loss if the log lacks the entry saved in `committed` (`raft/missing_entry.rs`).
 
+mod active_file;
 mod committed;
 #[cfg(test)]
 mod crash_tests;
@@ -72,6 +75,9 @@ mod files_tests;
 mod format;
 pub mod log_text;
 mod open;
+mod ownership;
+#[cfg(all(test, unix))] // inodes
+mod ownership_tests;
 mod record;
 mod recover;
 mod snapshots;
@@ -83,6 +89,7 @@ pub use error::DiskError;
 pub use format::FORMAT;
 pub use log_text::LogEnd;
 pub use open::{Opened, open};
+pub(crate) use ownership::CheckError;
 pub use record::Owner;
 pub use recover::Recovered;
 pub use snapshots::{Made, Received, Receiver, Sealed, SnapshotFile, Stored};

@@ -9,15 +9,16 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::active_file::ActiveFile;
 use super::committed::{self, CommitFile};
-use super::directory::{self, Files, snapshot_name};
+use super::directory::{self, DataDir, Files, snapshot_name};
 use super::error::{DiskError, IoContext, corrupt};
 use super::format;
 use super::log_text::{self, FIRST_BATCH, FIRST_FILE, LogEnd, wal_name};
 use super::record::Owner;
 use super::recover::{Recovered, Recovery};
 use super::snapshots::{self, SnapshotFile};
-use super::wal::{ActiveFile, Wal};
+use super::wal::Wal;
 use crate::store::Store;
 use crate::text::random::Random;
 use crate::types::{DiskId, NodeId, Persistent};
@@ -49,7 +50,7 @@ pub struct Opened {
 /// Fails if the directory belongs to another node or cluster size, is locked by another process, was written by a newer
 /// version, or has a corrupt WAL or snapshot. A directory that is rejected is left unchanged. Also fails on I/O errors.
 pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
-    let lock = directory::lock(dir)?;
+    let (ref dir, lock) = DataDir::lock(dir)?;
     let files = Files::list(dir)?;
     let unnumbered_wal = dir.join("wal");
     if files.wals.is_empty() && unnumbered_wal.exists() {
@@ -80,7 +81,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     // If there was a torn write, `torn` holds a message about it that starts with the file name.
     notes.extend(state.torn.iter().map(|message| dir.join(message).display().to_string()));
     let path = dir.join(wal_name(state.active));
-    let mut file = directory::open_log(&path, true)?;
+    let mut file = dir.open(&path, File::options().create(true).truncate(false), "open the log")?;
     let (owner, len) = match state.log.owner {
         Some(owner) => (owner, repair_tail(&mut file, &path, &state)?),
         None => {
@@ -96,7 +97,7 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     // The first batch of a file is its header. In every file after `wal.1`, the second is the *opening batch*, which
     // repeats the state that the snapshot does not cover.
     let (last_batch_number, opening_batch_end) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
-    let active = ActiveFile { file, path, number: state.active, last_batch_number, len, opening_batch_end };
+    let active = ActiveFile::new(file, path, state.active, last_batch_number, len, opening_batch_end)?;
     let (commit_file, committed) = CommitFile::open(dir);
     let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, commit_file);
     let new_disk = state.log.owner.is_none();
@@ -180,7 +181,7 @@ fn write_and_sync(file: &mut File, path: &Path, offset: u64, bytes: &[u8]) -> Re
 /// Removes obsolete and incomplete files, and syncs the directory so that a discarded WAL file cannot reappear after
 /// later writes. Returns messages for the operator about the removed files. An incomplete WAL file gets no message
 /// here, because `recovered.torn` already has one.
-fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Vec<String>, DiskError> {
+fn remove_garbage(dir: &DataDir, files: &Files, recovered: &Recovered) -> Result<Vec<String>, DiskError> {
     let first_kept = recovered.snapshot.unwrap_or(FIRST_FILE);
     let (replaced, incomplete): (Vec<u64>, Vec<u64>) =
         recovered.discard.iter().partition(|number| **number < first_kept);
@@ -190,7 +191,7 @@ fn remove_garbage(dir: &Path, files: &Files, recovered: &Recovered) -> Result<Ve
 
     let names = replaced.iter().cloned().chain(incomplete.into_iter().map(wal_name));
     let garbage: Vec<_> = names.map(|name| dir.join(name)).chain(files.temporary.iter().cloned()).collect();
-    garbage.iter().try_for_each(|path| directory::remove(path))?;
+    garbage.iter().try_for_each(|path| dir.remove(path))?;
     if !garbage.is_empty() {
         directory::sync(dir)?;
     }

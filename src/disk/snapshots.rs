@@ -5,15 +5,15 @@
 //!
 //! Both kinds have a temporary name until the Raft loop makes them the current [`SnapshotFile`].
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use super::directory::{self, snapshot_name};
+use super::directory::{DataDir, snapshot_name};
 use super::error::{DiskError, IoContext};
 use super::log_text::LogEnd;
-use crate::files;
+use super::ownership::CheckError;
 use crate::store::Store;
 use crate::store::snapshot::{self, SnapshotError};
 use crate::text::checksum::crc32;
@@ -36,12 +36,6 @@ struct SyncingWriter {
 }
 
 impl SyncingWriter {
-    /// Creates the file. It cannot exist yet, because temporary names are unique and startup removes leftover files.
-    fn create(path: &Path) -> Result<SyncingWriter, DiskError> {
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(path);
-        Ok(SyncingWriter { file: file.context("create the file", path)?, unsynced_bytes: 0 })
-    }
-
     /// Syncs the file and returns it.
     fn finish(self, path: &Path) -> Result<File, DiskError> {
         self.file.sync_all().context("sync the snapshot", path)?;
@@ -128,19 +122,24 @@ impl SnapshotFile {
 
 /// A file that is removed on drop, unless it was renamed.
 #[derive(Debug)]
-struct TempFile(PathBuf);
+struct TempFile {
+    dir: DataDir,
+    path: PathBuf,
+}
 
 impl TempFile {
-    /// Renames the file. The new name is not durable until the directory is synced.
-    fn rename(self, to: &Path) -> Result<(), DiskError> {
-        files::rename(&self.0, to).context(&format!("rename it to {}", to.display()), &self.0)
+    /// Creates the file. It cannot exist yet, because temporary names are unique and startup removes leftover files.
+    fn create(dir: &DataDir, name: &str) -> Result<(TempFile, SyncingWriter), DiskError> {
+        let path = dir.join(name);
+        let file = dir.open(&path, File::options().create_new(true), "create the file")?;
+        Ok((TempFile { dir: dir.clone(), path }, SyncingWriter { file, unsynced_bytes: 0 }))
     }
 }
 
 impl Drop for TempFile {
     fn drop(&mut self) {
-        // Errors are ignored: after `rename` the path no longer exists, and startup removes any leftover file.
-        let _ = files::remove_file(&self.0);
+        // Errors are ignored, because startup removes any leftover file.
+        let _ = self.dir.remove(&self.path);
     }
 }
 
@@ -154,9 +153,8 @@ pub(super) struct TempSnapshot {
 
 impl TempSnapshot {
     /// Renames the file to `snapshot.<number>`, and syncs the directory.
-    pub(super) fn publish(self, dir: &Path, number: u64) -> Result<SnapshotFile, DiskError> {
-        self.temp.rename(&dir.join(snapshot_name(number)))?;
-        directory::sync(dir)?;
+    pub(super) fn publish(self, dir: &DataDir, number: u64) -> Result<SnapshotFile, DiskError> {
+        dir.rename(&self.temp.path, &dir.join(snapshot_name(number)))?;
         Ok(SnapshotFile::new(number, self.meta, self.file))
     }
 }
@@ -165,7 +163,7 @@ impl TempSnapshot {
 /// ("seals") a log file. The snapshot will replace that file and all earlier ones.
 #[derive(Debug)]
 pub struct Sealed {
-    pub(super) dir: PathBuf,
+    pub(super) dir: DataDir,
     /// The `N` of the future `snapshot.N`.
     pub(super) number: u64,
     /// The last entry that the snapshot covers (`last`), and the log's checksum up to that entry (`sum`). The log file
@@ -197,16 +195,15 @@ impl Sealed {
     /// longer log. After any other error it must exit.
     pub fn write_temp_file(self) -> Result<Made, DiskError> {
         let Sealed { dir, number, base, store } = self;
-        let path = dir.join(format!("{}.tmp", snapshot_name(number)));
-        let mut file = SyncingWriter::create(&path)?;
-        let temp = TempFile(path.clone());
+        let (temp, mut file) = TempFile::create(&dir, &format!("{}.tmp", snapshot_name(number)))?;
+        let path = &temp.path;
         let mut out = BufWriter::new(&mut file);
-        let meta = snapshot::write(&store, base.last, base.sum, &mut out).context("write the snapshot", &path)?;
+        let meta = snapshot::write(&store, base.last, base.sum, &mut out).context("write the snapshot", path)?;
         drop(out);
-        let file = file.finish(&path)?;
-        if !matches_meta(&file, meta).context("read the snapshot", &path)? {
+        let file = file.finish(path)?;
+        if !matches_meta(&file, meta).context("read the snapshot", path)? {
             let reason = "the content read back differs from what was written";
-            return Err(DiskError::corrupt_snapshot(&path, reason));
+            return Err(DiskError::corrupt_snapshot(path, reason));
         }
         Ok(Made { number, snapshot: TempSnapshot { meta, file, temp } })
     }
@@ -238,7 +235,7 @@ pub(super) fn load(path: &Path, file: &File) -> Result<(SnapshotMeta, Store), Di
 /// offset 0 aborts the transfer in progress.
 #[derive(Debug)]
 pub struct Receiver {
-    dir: PathBuf,
+    dir: DataDir,
     /// The number of transfers started. It makes the file names unique, because a complete snapshot may still await
     /// installation when the next transfer starts.
     transfer_count: u64,
@@ -261,8 +258,8 @@ pub enum Received {
     Through(u64),
     /// The snapshot is complete and verified.
     Whole(Box<Stored>),
-    /// The transfer was aborted and its file removed, because the chunk was out of order, the disk is full, or the
-    /// snapshot is invalid or does not match its metadata. Holds the reason.
+    /// The transfer was aborted and its file removed, because the chunk was out of order, the disk is full or
+    /// inaccessible, or the snapshot is invalid or does not match its metadata. Holds the reason.
     Broken(String),
 }
 
@@ -293,7 +290,11 @@ impl Stored {
 impl Receiver {
     /// Creates a receiver for the data directory `dir`, which must already be open.
     pub fn new(dir: &Path) -> Receiver {
-        Receiver { dir: dir.to_owned(), transfer_count: 0, transfer: None }
+        Receiver::in_dir(DataDir::unchecked(dir))
+    }
+
+    pub(super) fn in_dir(dir: DataDir) -> Receiver {
+        Receiver { dir, transfer_count: 0, transfer: None }
     }
 
     /// Appends a received chunk to the snapshot file. After the last chunk, syncs and verifies the file.
@@ -313,6 +314,10 @@ impl Receiver {
         if chunk.offset == 0 {
             // Dropping the previous transfer removes its file.
             self.transfer = None;
+            // The leader will send the snapshot again.
+            if let Err(CheckError::Inconclusive(error)) = self.dir.check() {
+                return Ok(Received::Broken(error.to_string()));
+            }
             self.transfer = Some(self.start_transfer(chunk.meta)?);
         }
         let Some(mut transfer) = self.transfer.take() else {
@@ -330,7 +335,7 @@ impl Receiver {
             );
             return Ok(Received::Broken(reason));
         }
-        let Transfer { file, temp: TempFile(path), .. } = &mut transfer;
+        let Transfer { file, temp: TempFile { path, .. }, .. } = &mut transfer;
         file.write_all(chunk.data.as_bytes()).context(&format!("write the snapshot at byte {}", chunk.offset), path)?;
         transfer.received_bytes = received_bytes;
         if received_bytes < meta.bytes {
@@ -342,9 +347,8 @@ impl Receiver {
 
     fn start_transfer(&mut self, meta: SnapshotMeta) -> Result<Transfer, DiskError> {
         self.transfer_count += 1;
-        let path = self.dir.join(format!("received.{}.tmp", self.transfer_count));
-        let file = SyncingWriter::create(&path)?;
-        Ok(Transfer { meta, received_bytes: 0, file, temp: TempFile(path) })
+        let (temp, file) = TempFile::create(&self.dir, &format!("received.{}.tmp", self.transfer_count))?;
+        Ok(Transfer { meta, received_bytes: 0, file, temp })
     }
 }
 
@@ -352,7 +356,7 @@ impl Transfer {
     /// Syncs the complete file, parses it, and compares it with the metadata that the leader sent.
     fn finish(self) -> Result<Received, DiskError> {
         let Transfer { meta, file, temp, .. } = self;
-        let path = &temp.0;
+        let path = &temp.path;
         let mut file = file.finish(path)?;
         file.seek(SeekFrom::Start(0)).context("read the snapshot", path)?;
         let (actual, store) = match snapshot::read(&mut BufReader::new(&file)) {

@@ -12,50 +12,29 @@
 //! 2. The caller runs the job that `rotate` returns ([`Sealed`]) on another thread. It writes the snapshot.
 //! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use super::active_file::ActiveFile;
 use super::committed::CommitFile;
-use super::directory;
+use super::directory::{self, DataDir};
 use super::error::{DiskError, IoContext, is_out_of_space};
 use super::log_text::{self, LogEnd, OPENING_BATCH, wal_name};
+use super::ownership::CheckError;
 use super::record::Owner;
-use super::snapshots::{Made, Sealed, SnapshotFile, Stored, TempSnapshot};
+use super::snapshots::{Made, Receiver, Sealed, SnapshotFile, Stored, TempSnapshot};
 use crate::files::retry;
 use crate::store::Store;
 use crate::types::Record;
-
-/// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
-/// length, which saves a third of its time on ext4. The unused part reads as NULs, which readers ignore.
-const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
-
-/// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
-const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
 /// How long a write is retried while the disk is full.
 const DISK_FULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The capacity to which the write buffer shrinks after a large batch.
 const RETAINED_BUFFER_BYTES: usize = 1024 * 1024;
-
-/// The log file that new batches are appended to.
-#[derive(Debug)]
-pub(super) struct ActiveFile {
-    pub(super) file: File,
-    pub(super) path: PathBuf,
-    /// The `N` in `wal.N`.
-    pub(super) number: u64,
-    /// The number of the last batch in the file.
-    pub(super) last_batch_number: u64,
-    /// The number of bytes written, which is also the offset of the next batch.
-    pub(super) len: u64,
-    /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
-    pub(super) opening_batch_end: u64,
-}
 
 /// The outcome of [`Wal::publish`].
 #[derive(Debug)]
@@ -70,12 +49,10 @@ pub enum Published {
 /// The write-ahead log of a running node. Holds the lock on the data directory until it is dropped.
 #[derive(Debug)]
 pub struct Wal {
-    dir: PathBuf,
+    dir: DataDir,
     _lock: File,
     owner: Owner,
     pub(super) active: ActiveFile,
-    /// The length of the active file, including the trailing NULs.
-    file_len: u64,
     /// The sealed files that no snapshot covers yet, as (file number, length in bytes).
     sealed: Vec<(u64, u64)>,
     /// The total size of the sealed files found at startup. They still need a snapshot, so they count towards
@@ -96,7 +73,7 @@ pub struct Wal {
 impl Wal {
     /// Creates a WAL from recovered files. The active file must already be synced.
     pub(super) fn new(
-        dir: &Path,
+        dir: &DataDir,
         lock: File,
         owner: Owner,
         snapshot: Option<Arc<SnapshotFile>>,
@@ -105,10 +82,9 @@ impl Wal {
         commit_file: CommitFile,
     ) -> Wal {
         Wal {
-            dir: dir.to_owned(),
+            dir: dir.clone(),
             _lock: lock,
             owner,
-            file_len: active.len,
             active,
             sealed_bytes_at_startup: sealed.iter().map(|(_, len)| len).sum(),
             sealed,
@@ -140,6 +116,17 @@ impl Wal {
         self.commit_file.write(end);
     }
 
+    /// Checks that the directory and the active file still belong to this node (`ownership.rs`).
+    pub(crate) fn check_files(&mut self) -> Result<(), CheckError> {
+        self.active.check(self.owner)?;
+        self.dir.check()
+    }
+
+    /// Creates a receiver for a leader's snapshots.
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver::in_dir(self.dir.clone())
+    }
+
     /// Runs an operation that modifies the disk, unless an earlier one has failed. After a failure the contents of the
     /// disk are unknown, so the WAL rejects all further operations.
     fn guarded<T>(&mut self, operation: impl FnOnce(&mut Wal) -> Result<T, DiskError>) -> Result<T, DiskError> {
@@ -159,7 +146,7 @@ impl Wal {
         let batch = self.active.last_batch_number + 1;
         self.buffer.clear();
         log_text::encode_batch(batch, records, &mut self.buffer);
-        self.extend_file(self.buffer.len() as u64);
+        self.active.extend(self.buffer.len() as u64);
         let ActiveFile { file, path, len, .. } = &mut self.active;
         let to_error = |action: &str, error: io::Error| {
             DiskError::io(path, &format!("{action} batch {batch} at byte {len}"), &error)
@@ -173,17 +160,6 @@ impl Wal {
         self.active.len += self.buffer.len() as u64;
         self.reset_buffer();
         Ok(())
-    }
-
-    /// Extends the active file to the next multiple of `EXTEND_BYTES`, if a batch of `bytes` does not fit. If the batch
-    /// is large or the extension fails, the write itself grows the file.
-    fn extend_file(&mut self, bytes: u64) {
-        let needed = self.active.len + bytes;
-        if needed > self.file_len {
-            let file_len = needed.next_multiple_of(EXTEND_BYTES);
-            let extended = bytes <= SMALL_BATCH_BYTES && self.active.file.set_len(file_len).is_ok();
-            self.file_len = if extended { file_len } else { needed };
-        }
     }
 
     /// Seals the active file, and starts a new one with the records in `opening` (see
@@ -244,12 +220,7 @@ impl Wal {
         log_text::encode_header(&self.owner, &mut self.buffer);
         log_text::encode_batch(OPENING_BATCH, opening, &mut self.buffer);
 
-        let mut file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .context("create the next log file", &path)?;
+        let mut file = self.dir.open(&path, File::options().create_new(true), "create the next log file")?;
         write_at(&mut file, 0, self.buffer.as_bytes()).context("write the first records", &path)?;
         self.syncs += 1;
         file.sync_all().context("sync the first records", &path)?;
@@ -259,8 +230,8 @@ impl Wal {
         let _ = self.active.file.set_len(self.active.len);
         self.sealed.push((self.active.number, self.active.len));
         let len = self.buffer.len() as u64;
-        self.active = ActiveFile { file, path, number, last_batch_number: OPENING_BATCH, len, opening_batch_end: len };
-        (self.file_len, self.sealed_bytes_at_startup) = (len, 0);
+        self.active = ActiveFile::new(file, path, number, OPENING_BATCH, len, len)?;
+        self.sealed_bytes_at_startup = 0;
         self.reset_buffer();
         Ok(())
     }
@@ -272,7 +243,7 @@ impl Wal {
         self.snapshot = Some(file.clone());
         let dir = self.dir.clone();
         // Deleting large files is slow, so use a thread. If it cannot be spawned, the next startup deletes them.
-        let _ = thread::Builder::new().name("disk-sweep".to_owned()).spawn(move || directory::prune(&dir, number));
+        let _ = thread::Builder::new().name("disk-sweep".to_owned()).spawn(move || dir.prune(number));
         Ok(file)
     }
 

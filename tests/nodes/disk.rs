@@ -2,6 +2,7 @@
 //! not go on. `src/disk` has the tests of each file.
 
 use std::fs;
+use std::io::{Seek, SeekFrom, Write};
 use std::path::{MAIN_SEPARATOR, PathBuf};
 use std::process::Stdio;
 #[cfg(target_os = "linux")]
@@ -25,9 +26,14 @@ fn read(path: &PathBuf) -> Vec<u8> {
     fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// In place: a node may have the file open.
 fn write(path: &PathBuf, bytes: &[u8]) {
     fs::write(path, bytes).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+}
+
+/// Changes one byte. Unlike `write`, this does not truncate the file, which a running node would notice.
+fn write_byte(path: &PathBuf, offset: usize, byte: u8) {
+    let mut file = fs::File::options().write(true).open(path).unwrap();
+    file.seek(SeekFrom::Start(offset as u64)).and_then(|_| file.write_all(&[byte])).unwrap();
 }
 
 /// Where these bytes begin.
@@ -37,7 +43,7 @@ fn find(bytes: &[u8], part: &str) -> usize {
 }
 
 /// Waits until the node ends with exit code 1, and returns its last line on standard error.
-fn ends_with_error(lab: &mut Lab, node: usize) -> String {
+pub fn ends_with_error(lab: &mut Lab, node: usize) -> String {
     let status = lab.wait_for_end(node);
     let Some(line) = lab.errors(node).pop() else { lab.fail("it ended without a word") };
     assert_eq!(status.code(), Some(1), "{line}");
@@ -215,10 +221,8 @@ fn rots_and_is_mended(bytes: usize) {
     lab.append("SET 0");
     lab.wait_for_equal_logs();
     lab.kill(behind);
-    let mut log = read(&wal(&lab, leader));
-    let at = find(&log, "SET 0");
-    log[at] = b'X';
-    write(&wal(&lab, leader), &log);
+    let log = wal(&lab, leader);
+    write_byte(&log, find(&read(&log), "SET 0"), b'X');
     // Until a large one has just been made: the next one is due when the log has twice its length.
     let (mut strings, text) = (1, "é\"".repeat(bytes / 3));
     let path = lab.wait_until("a large snapshot, and none under way", || {

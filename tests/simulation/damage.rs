@@ -92,6 +92,7 @@ pub fn run(seed: u64, plan: Plan) -> Outcome {
     let mut random = Random::from_seed(seed);
     let mut profile = Profile::draw(&mut random);
     profile.faults.extend(vec![Fault::DamageLastBatch; profile.faults.len() + 1]);
+    profile.transient_error = pick(&mut random, &[0, 0, 100, 700]);
     play(seed, plan, World::of(random, profile, plan.mutant, plan.sees_inside, Chronicle::new(plan.aloud)))
 }
 

@@ -15,7 +15,7 @@ use super::raft_loop::io::{Disk, Io, LogSize, Network, Output, Replies, Snapshot
 use super::replies::reply::Reply;
 use super::replies::{ReplyWriter, write_all};
 use super::shared::Shared;
-use crate::disk::{DiskError, LogEnd, Made, Published, Receiver, SnapshotFile, Stored, Wal};
+use crate::disk::{CheckError, DiskError, LogEnd, Made, Published, SnapshotFile, Stored, Wal};
 use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
 use crate::requests::questions::Metrics;
@@ -49,7 +49,7 @@ impl Os {
         snapshot: Option<Arc<SnapshotFile>>,
     ) -> Result<Os, String> {
         let timers = TimerThreads::start(settings.heartbeat_interval, &node.inbox, &node.pause_gate)?;
-        let jobs = snapshots::start(Receiver::new(&settings.data_dir), node.inbox.clone())?;
+        let jobs = snapshots::start(wal.receiver(), node.inbox.clone())?;
         Ok(Os { node, timers, wal, snapshot, jobs, unflushed: Vec::new() })
     }
 
@@ -164,6 +164,10 @@ impl Disk for Os {
 
     fn save_commit(&mut self, end: LogEnd) {
         self.wal.save_commit(end);
+    }
+
+    fn check_files(&mut self) -> Result<(), CheckError> {
+        self.wal.check_files()
     }
 
     fn log_size(&self) -> LogSize {

@@ -2,30 +2,32 @@
 //! raft loop through its inbox.
 //!
 //! `raft_loop/timers.rs` draws the random election deadline. The heartbeat thread ticks on its own while this node is
-//! the leader.
+//! the leader. A third timer makes the loop check its files, even if the node is idle.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use crate::node::gate::PauseGate;
 use crate::node::inbox::{Inbox, Incoming};
-use crate::node::limits::SMALL_STACK;
+use crate::node::limits::{FILE_CHECK_INTERVAL, SMALL_STACK};
 use crate::node::threads::spawn;
 use crate::raft::ready::{HeartbeatTimer, Input};
 
 /// Sends a timer thread its next deadline, or `None` to stop it.
 type TimerHandle = Sender<Option<Instant>>;
 
-/// The loop's handle to the two timer threads.
+/// The loop's handle to the timer threads.
 pub struct TimerThreads {
     interval: Duration,
     heartbeat: TimerHandle,
     election: TimerHandle,
+    /// Dropping a handle ends its thread.
+    _file_check: TimerHandle,
 }
 
 impl TimerThreads {
-    /// Starts the threads `election-timer` and `heartbeat`. They block on `pause_gate` while an injected fault pauses
-    /// the node.
+    /// Starts the threads `election-timer`, `heartbeat` and `file-check`. They block on `pause_gate` while an injected
+    /// fault pauses the node.
     pub fn start(interval: Duration, inbox: &Inbox, pause_gate: &PauseGate) -> Result<TimerThreads, String> {
         let spawn_timer = |name, interval, notification: fn() -> Incoming| {
             let (handle, deadlines) = channel();
@@ -38,7 +40,9 @@ impl TimerThreads {
         };
         let election = spawn_timer("election-timer", None, || Incoming::ElectionTimerWakeup)?;
         let heartbeat = spawn_timer("heartbeat", Some(interval), || Incoming::Input(Input::HeartbeatDue))?;
-        Ok(TimerThreads { interval, heartbeat, election })
+        let file_check = spawn_timer("file-check", Some(FILE_CHECK_INTERVAL), || Incoming::FileCheckDue)?;
+        let _ = file_check.send(Some(Instant::now() + FILE_CHECK_INTERVAL));
+        Ok(TimerThreads { interval, heartbeat, election, _file_check: file_check })
     }
 
     pub fn set_heartbeat(&self, timer: HeartbeatTimer) {

@@ -64,13 +64,12 @@ impl<I: Io> Compaction<I> {
         // `on_verified` has dropped a corrupt snapshot file, so a new one is needed even if it frees no space.
         let is_damaged = self.current.is_none() && raft.snapshot().is_some();
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
-        if is_damaged || frees_enough(snapshot_bytes + size.log_bytes, store.strings().bytes()) {
-            return self.start_snapshot(replica);
+        let needs_snapshot = is_damaged || frees_enough(snapshot_bytes + size.log_bytes, store.strings().bytes());
+        let needs_new_file = needs_snapshot || size.active_bytes > self.min_log_bytes;
+        if !needs_new_file || !replica.check_files()? {
+            return Ok(());
         }
-        if size.active_bytes > self.min_log_bytes {
-            rotate_log(replica, I::rotate)?;
-        }
-        Ok(())
+        if needs_snapshot { self.start_snapshot(replica) } else { rotate_log(replica, I::rotate) }
     }
 
     /// Rotates the log, and has the snapshot thread write a copy of the state machine.

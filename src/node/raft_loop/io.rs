@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::disk::{DiskError, LogEnd};
+use crate::disk::{CheckError, DiskError, LogEnd};
 use crate::event::Event;
 use crate::node::inbox::Incoming;
 use crate::node::replies::reply::Reply;
@@ -66,13 +66,15 @@ pub trait Output {
     fn pending_lines(&self) -> usize;
 }
 
-/// The write-ahead log. Here and in [`Snapshots`], a method that returns a `Result` blocks until its change is durable.
+/// The write-ahead log. Here and in [`Snapshots`], a method that changes the log blocks until the change is durable.
 pub trait Disk {
     fn append(&mut self, records: &[Record]) -> Result<(), DiskError>;
     /// Continues the log in a new file, which starts with `opening`.
     fn rotate(&mut self, opening: &[Record]) -> Result<(), DiskError>;
     /// Overwrites the file `committed`, without a sync.
     fn save_commit(&mut self, end: LogEnd);
+    /// Checks that the data directory and the log file were not deleted, replaced or overwritten.
+    fn check_files(&mut self) -> Result<(), CheckError>;
     fn log_size(&self) -> LogSize;
 }
 

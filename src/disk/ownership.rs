@@ -1,0 +1,71 @@
+//! Detects that a running node's files were deleted, moved, replaced or overwritten.
+//!
+//! Writes to an open file still succeed then, so the node would acknowledge entries that no restart can find. Its paths
+//! may also lead to the files of another node. PostgreSQL rechecks its lock file for the same reason, and SQLite
+//! compares inodes.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use super::error::{DiskError, IoContext};
+
+#[derive(Debug)]
+pub(crate) enum CheckError {
+    /// The files no longer belong to this node. It must exit.
+    Lost(DiskError),
+    /// The check itself has failed, and may succeed later.
+    Inconclusive(DiskError),
+}
+
+impl CheckError {
+    pub(super) fn lost(path: &Path, how: &str) -> CheckError {
+        let help = "stop the nodes before you delete, move or restore their data. See \"Files that change while a node \
+                    runs\" in client/docs/data.md";
+        CheckError::Lost(DiskError::new(path, format!("the file was {how} while the node was running"), help))
+    }
+
+    pub(super) fn io(path: &Path, error: &io::Error) -> CheckError {
+        if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
+            return CheckError::lost(path, "deleted or moved");
+        }
+        let help = "make the data directory accessible again; until then, snapshots are postponed";
+        CheckError::Inconclusive(DiskError::new(path, format!("cannot check the file: {error}"), help))
+    }
+
+    pub(super) fn into_inner(self) -> DiskError {
+        let (CheckError::Lost(error) | CheckError::Inconclusive(error)) = self;
+        error
+    }
+}
+
+/// The device and inode of a file, which are unique while it is open. Outside Unix, std offers no such id, and all
+/// files compare equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FileId(u64, u64);
+
+impl FileId {
+    pub(super) fn of(file: &File, path: &Path) -> Result<FileId, DiskError> {
+        file.metadata().map(|metadata| FileId::from_metadata(&metadata)).context("read the metadata", path)
+    }
+
+    /// Checks that `path` still leads to this file, and returns its length.
+    pub(super) fn check(self, path: &Path) -> Result<u64, CheckError> {
+        match fs::metadata(path) {
+            Ok(metadata) if FileId::from_metadata(&metadata) == self => Ok(metadata.len()),
+            Ok(_) => Err(CheckError::lost(path, "replaced")),
+            Err(error) => Err(CheckError::io(path, &error)),
+        }
+    }
+
+    #[cfg(unix)]
+    fn from_metadata(metadata: &Metadata) -> FileId {
+        use std::os::unix::fs::MetadataExt;
+        FileId(metadata.dev(), metadata.ino())
+    }
+
+    #[cfg(not(unix))]
+    fn from_metadata(_: &Metadata) -> FileId {
+        FileId(0, 0)
+    }
+}

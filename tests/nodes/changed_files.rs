@@ -1,0 +1,73 @@
+//! Real nodes whose data directory changes while they run.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use crate::common::{CALM, Lab, TempDir, copy_folder};
+use crate::disk::ends_with_error;
+
+#[track_caller]
+fn assert_exits(lab: &mut Lab, node: usize, how: &str) {
+    let (error, expected) = (ends_with_error(lab, node), format!("the file was {how} while the node was running"));
+    assert!(error.contains(&expected), "{error}");
+    assert_eq!(lab.lines_with(node, &expected).len(), 1, "{}", lab.story());
+}
+
+#[test]
+fn idle_node_exits_if_its_directory_is_deleted() {
+    // No peer, client or Raft timer wakes the node.
+    let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
+    lab.start_node(1);
+    lab.wait_for_lines(1, " offline", 2);
+    fs::remove_dir_all(lab.data_dir(1)).unwrap();
+    assert_exits(&mut lab, 1, "deleted or moved");
+    assert!(!lab.data_dir(1).exists());
+}
+
+#[test]
+fn moved_directory_can_be_moved_back() {
+    let mut lab = Lab::start(1);
+    lab.append("kept");
+    let (log, moved) = (lab.wait_for_equal_logs(), lab.data_dir(9));
+    fs::rename(lab.data_dir(1), &moved).unwrap();
+    assert_exits(&mut lab, 1, "deleted or moved");
+    fs::rename(moved, lab.data_dir(1)).unwrap();
+    lab.start_node(1);
+    assert_eq!(lab.wait_for_equal_logs(), log);
+}
+
+#[test]
+fn node_exits_if_a_backup_is_copied_over_it() {
+    let (mut lab, backup) = (Lab::start(1), TempDir::new());
+    lab.append("old");
+    copy_folder(&lab.data_dir(1), backup.path());
+    lab.append("new");
+    copy_folder(backup.path(), &lab.data_dir(1));
+    assert_exits(&mut lab, 1, "overwritten");
+}
+
+/// Creates or replaces a symbolic link atomically.
+fn set_link(link: &Path, target: &Path) {
+    symlink(target, link.with_extension("new")).unwrap();
+    fs::rename(link.with_extension("new"), link).unwrap();
+}
+
+#[test]
+fn inconclusive_check_only_postpones_snapshots() {
+    let mut lab = Lab::prepare(3, &[CALM[0], CALM[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
+    let (link, target) = (lab.data_dir(1), TempDir::new());
+    set_link(&link, target.path());
+    (1..=3).for_each(|node| lab.start_node(node));
+    lab.elect();
+    lab.wait_for_trust();
+
+    // A link to itself makes every access fail, even for root.
+    set_link(&link, &link);
+    lab.kill(2);
+    (0..3).for_each(|_| _ = lab.append(&"x".repeat(2000)));
+    lab.wait_for_lines(1, "cannot check the file", 1);
+    assert_eq!((lab.lines_with(1, " ERROR ").len(), lab.lines_with(1, " SNAPSHOT ").len()), (1, 0), "{}", lab.story());
+    set_link(&link, target.path());
+    lab.wait_for_lines(1, "SNAPSHOT   made", 1);
+}
