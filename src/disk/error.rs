@@ -8,7 +8,8 @@ use super::log_text::{Corruption, wal_name};
 
 /// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
 ///
-/// The error is fatal, and the operation is not retried. The one exception is a snapshot that does not fit on the disk.
+/// The error is fatal, except for a snapshot that does not fit on the disk, a write of the file `committed`, and an
+/// inconclusive check of the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,

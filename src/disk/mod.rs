@@ -49,8 +49,8 @@
 //!
 //! - [`Wal::append`] returns once the batch is durable, after one write and one `fdatasync`.
 //! - After any failed operation, nothing more may be written and the node must exit: when a sync fails, the kernel may
-//!   drop the unwritten pages and report success the next time. The one exception is a snapshot that does not fit on
-//!   the disk, because nothing depends on it yet.
+//!   drop the unwritten pages and report success the next time. The exceptions are the file `committed`, and a snapshot
+//!   that does not fit on the disk, because no acknowledged entry depends on them.
 //! - [`open()`] recovers all synced batches, and possibly one more that was completely written. It rewrites and syncs
 //!   the last batch before the node uses it, because after a kill or a failed sync it may exist only in the page cache.
 //! - A torn final write is truncated and reported. Any other corruption is an error, because a node that has lost
@@ -65,7 +65,7 @@
 //! the loss if the log lacks the entry saved in `committed` (`raft/missing_entry.rs`).
 
 mod active_file;
-mod committed;
+pub(crate) mod committed;
 #[cfg(test)]
 mod crash_tests;
 mod directory;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::active_file::ActiveFile;
-use super::committed::{self, CommitFile};
+use super::committed;
 use super::directory::{self, DataDir, Files, snapshot_name};
 use super::error::{DiskError, IoContext, corrupt};
 use super::format;
@@ -98,8 +98,9 @@ pub fn open(dir: &Path, node: NodeId, size: u64) -> Result<Opened, DiskError> {
     // repeats the state that the snapshot does not cover.
     let (last_batch_number, opening_batch_end) = (state.log.last_batch.max(FIRST_BATCH), state.log.opening as u64);
     let active = ActiveFile::new(file, path, state.active, last_batch_number, len, opening_batch_end)?;
-    let (commit_file, committed) = CommitFile::open(dir);
-    let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active, commit_file);
+    let (committed, problem) = committed::read(dir, &state.log.persistent);
+    notes.extend(problem);
+    let wal = Wal::new(dir, lock, owner, snapshot.clone(), lengths, active);
     let new_disk = state.log.owner.is_none();
     Ok(Opened { wal, persistent: state.log.persistent, store, snapshot, disk: owner.disk, committed, new_disk, notes })
 }

@@ -79,7 +79,6 @@ impl Wal {
         snapshot: Option<Arc<SnapshotFile>>,
         sealed: Vec<(u64, u64)>,
         active: ActiveFile,
-        commit_file: CommitFile,
     ) -> Wal {
         Wal {
             dir: dir.clone(),
@@ -92,7 +91,7 @@ impl Wal {
             buffer: String::new(),
             syncs: 1,
             entries: 0,
-            commit_file,
+            commit_file: CommitFile::new(dir),
             failed: false,
         }
     }
@@ -113,11 +112,17 @@ impl Wal {
     /// Saves the last committed entry for the next startup (an addition to Raft, see `raft/saved_commit.rs`). The saved
     /// entry may lag behind, because it is not synced and errors are ignored.
     pub fn save_commit(&mut self, end: LogEnd) {
-        self.commit_file.write(end);
+        let _ = self.try_save_commit(end);
+    }
+
+    /// Like [`Wal::save_commit`], but returns the error. It is not fatal, and the call may be repeated.
+    pub(crate) fn try_save_commit(&mut self, end: LogEnd) -> Result<(), DiskError> {
+        self.commit_file.write(end)
     }
 
     /// Checks that the directory and the active file still belong to this node (`ownership.rs`).
     pub(crate) fn check_files(&mut self) -> Result<(), CheckError> {
+        self.commit_file.close_if_lost();
         self.active.check(self.owner)?;
         self.dir.check()
     }

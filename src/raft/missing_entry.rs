@@ -17,8 +17,8 @@ use crate::event::{Fact, Reason};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
 
-/// How many terms the file `committed` may be ahead of the log. The file has no checksum, and a corrupt term in it must
-/// not spread to the cluster.
+/// How many terms the file `committed` may be ahead of the log. A file of 0.7.0 has no checksum, and a corrupt term in
+/// it must not spread to the cluster.
 const MAX_TERM_LAG: Term = 1_000_000;
 
 impl Raft {

@@ -292,3 +292,31 @@ fn a_new_disk_discards_the_file() {
     assert!(has_precious(&lab.wait_for_equal_logs()));
     assert_eq!(lab.lines_with(3, "committed: discarded").len(), 1, "{}", lab.story());
 }
+
+#[test]
+fn damaged_file_starts_no_wait() {
+    let mut lab = Lab::start(3);
+    append_everywhere(&lab, "precious");
+    lab.wait_for_trust();
+    kill_all(&mut lab);
+    fs::write(lab.data_dir(1).join("committed"), format!("9{}", &committed(&lab, 1)[1..])).unwrap();
+    [1, 2].into_iter().for_each(|node| lab.start_node(node));
+    append_everywhere(&lab, "after");
+    lab.wait_for_lines(1, "committed: ignored: wrong checksum", 1);
+    assert!(lab.lines_with(1, " ERROR ").is_empty(), "{}", lab.story());
+}
+
+#[test]
+fn unwritable_file_is_reported_once_and_retried() {
+    let mut lab = Lab::prepare(1, &[]);
+    let path = lab.data_dir(1).join("committed");
+    fs::create_dir_all(&path).unwrap();
+    lab.start_node(1);
+    let [.., last] = ["one", "two", "three"].map(|text| lab.append(text));
+    fs::remove_dir(&path).unwrap();
+    lab.wait_until("the file is written", || committed(&lab, 1).starts_with(&format!("{last} ")).then_some(()));
+    lab.wait_for_lines(1, "three", 1);
+    let errors = lab.lines_with(1, " ERROR ");
+    assert!(matches!(&errors[..], [line] if line.contains("committed: cannot open the file")), "{errors:?}");
+    lab.judge();
+}

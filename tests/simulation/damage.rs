@@ -1,20 +1,22 @@
-//! One more fault among all the others: the last batch of a stopped node is damaged, although it was synced. No
-//! committed entry may be lost, and the cluster must go on.
+//! Adds disk faults to all the others: damage to a stopped node's last batch or to its file `committed`, and transient
+//! errors. No committed entry may be lost, no node may report a false loss, and the cluster must make progress.
 //!
-//! The fault keeps to what a node can detect and the cluster can repair: `committed` names the last entry of the batch,
-//! the batch has no vote, and all other disks are whole.
+//! A batch is damaged only if the node can detect that and the cluster can repair it: `committed` names the last entry
+//! of the batch, the batch has no vote, and all other disks are intact.
 
 use std::ops::RangeInclusive;
 
+use super::bugs::Mutant;
 use super::chronicle::Chronicle;
 use super::disk::SimDisk;
 use super::judge::Checked;
 use super::profile::{Fault, Profile, pick};
 use super::run::{Outcome, Plan, play, try_seeds};
 use super::world::World;
+use crate::disk::{LogEnd, committed};
 use crate::event::{Event, Fact};
 use crate::text::random::Random;
-use crate::types::{DiskId, EntryId, Index, NodeId, Term};
+use crate::types::{DiskId, EntryId, Index, NodeId, Persistent, Term};
 use crate::verify::property::{Property, Violation};
 
 /// What one fault has removed from a disk. The judge excuses the lines that show this loss, and no others.
@@ -51,7 +53,37 @@ impl Damage {
     }
 }
 
+impl SimDisk {
+    /// Reads the file `committed` at startup, with the real parser.
+    pub fn read_committed(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
+        self.failed_commit = None;
+        let mut bytes = self.damaged_committed.clone().or(self.committed.map(|end| committed::encode(end).into()))?;
+        match mutant {
+            Some(Mutant::IgnoresCommittedFile) if self.missing_entry().is_some() => return None,
+            Some(Mutant::IgnoresCommittedCrc) => bytes.truncate(bytes.iter().position(|byte| *byte == b'\n')? + 1),
+            _ => {}
+        }
+        self.committed = committed::decode(&bytes, log).0;
+        self.committed
+    }
+}
+
 impl World {
+    /// Stops a node, and flips a bit in its file `committed` or truncates it. Skips a node that has lost an entry,
+    /// because the file is its only record of that.
+    pub fn damage_committed(&mut self) {
+        let n = self.any_node();
+        let Some(end) = self.disks[n].committed.filter(|_| self.disks[n].missing_entry().is_none()) else { return };
+        let mut bytes = committed::encode(end).into_bytes();
+        let at = self.random.below(bytes.len() as u64) as usize;
+        match self.random.one_in(4) {
+            true => bytes.truncate(at),
+            false => bytes[at] ^= 1 << self.random.below(8),
+        }
+        self.crash(n, "its file `committed` is damaged");
+        self.disks[n].damaged_committed = Some(bytes);
+    }
+
     /// Damages the last batch of a node, if it can be repaired. Often all other nodes stop, too: then the next election
     /// decides whether the entry stays.
     pub fn damage_last_batch(&mut self) -> Checked {
@@ -87,11 +119,13 @@ impl World {
     }
 }
 
-/// One run: the faults that the seed draws, and this one about as often as all of them together.
+/// One run: the faults that the seed draws, and a damaged batch about as often as all of them together.
 pub fn run(seed: u64, plan: Plan) -> Outcome {
     let mut random = Random::from_seed(seed);
     let mut profile = Profile::draw(&mut random);
-    profile.faults.extend(vec![Fault::DamageLastBatch; profile.faults.len() + 1]);
+    let count = profile.faults.len() + 1;
+    profile.faults.extend(vec![Fault::DamageLastBatch; count]);
+    profile.faults.extend(vec![Fault::DamageCommitted; count.div_ceil(3)]);
     profile.transient_error = pick(&mut random, &[0, 0, 100, 700]);
     play(seed, plan, World::of(random, profile, plan.mutant, plan.sees_inside, Chronicle::new(plan.aloud)))
 }

@@ -47,6 +47,7 @@ impl World {
             }
             Operation::Sync => disk.sync()?,
             Operation::SaveCommit(end) => self.save_commit(n, end)?,
+            Operation::SaveCommitFailed(end) => disk.failed_commit = Some(end),
             Operation::Rename(snapshot) => disk.rename(snapshot),
             Operation::SyncDirectory => disk.sync_directory(&mut self.random)?,
             Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(n, snapshot)?,
@@ -70,7 +71,7 @@ impl World {
 
     fn save_commit(&mut self, n: usize, end: LogEnd) -> Checked {
         let disk = &mut self.disks[n];
-        disk.committed = Some(end);
+        (disk.committed, disk.damaged_committed, disk.failed_commit) = (Some(end), None, None);
         if disk.is_copy {
             self.noted.insert((end.last.term, n));
         }

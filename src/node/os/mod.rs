@@ -162,8 +162,8 @@ impl Disk for Os {
         self.wal.rotate(opening, Store::new()).map(drop)
     }
 
-    fn save_commit(&mut self, end: LogEnd) {
-        self.wal.save_commit(end);
+    fn save_commit(&mut self, end: LogEnd) -> Result<(), DiskError> {
+        self.wal.try_save_commit(end)
     }
 
     fn check_files(&mut self) -> Result<(), CheckError> {

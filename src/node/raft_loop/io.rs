@@ -71,8 +71,8 @@ pub trait Disk {
     fn append(&mut self, records: &[Record]) -> Result<(), DiskError>;
     /// Continues the log in a new file, which starts with `opening`.
     fn rotate(&mut self, opening: &[Record]) -> Result<(), DiskError>;
-    /// Overwrites the file `committed`, without a sync.
-    fn save_commit(&mut self, end: LogEnd);
+    /// Overwrites the file `committed`, without a sync. An error is not fatal.
+    fn save_commit(&mut self, end: LogEnd) -> Result<(), DiskError>;
     /// Checks that the data directory and the log file were not deleted, replaced or overwritten.
     fn check_files(&mut self) -> Result<(), CheckError>;
     fn log_size(&self) -> LogSize;
