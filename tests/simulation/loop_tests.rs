@@ -6,6 +6,7 @@ use super::chronicle::Chronicle;
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
 use super::world::World;
 use crate::event::Fact;
+use crate::node::inbox::Incoming;
 use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::session::change::Change;
 use crate::text::random::Random;
@@ -106,4 +107,24 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
     let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, Fact::Append { .. }));
     // The lines of one step, and so of one sync, have the same time.
     assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
+}
+
+#[test]
+fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
+    let (mut world, leader) = cluster(0);
+    let snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
+    (world.profile.snapshot_time, world.profile.seals_at_any_time) = ((0, 0), true);
+    append(&mut world, leader, 50 * MS);
+    world.profile.seals_at_any_time = false;
+    let (number, meta) = snapshot(&world).expect("a snapshot");
+
+    // Each verification fails, and no snapshot fits. The log does not grow.
+    world.profile.broken_snapshot = 1000;
+    world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
+    run_for(&mut world, 1000 * MS);
+    assert!(world.disks[leader].last_number() <= number + 4, "each attempt adds a log file, so they must back off");
+    assert_eq!(snapshot(&world), Some((number, meta)));
+    world.profile.broken_snapshot = 0;
+    run_for(&mut world, 1000 * MS);
+    assert!(snapshot(&world).is_some_and(|(new_number, _)| new_number > number), "no new snapshot");
 }

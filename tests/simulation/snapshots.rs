@@ -18,8 +18,6 @@ pub struct Snapshots {
     receiving: Option<(SnapshotMeta, String)>,
     /// When the storing thread has finished its present work.
     thread_free_at: Micros,
-    /// A verification has failed. The disk is then never full: the node would have no snapshot until its log grows.
-    was_corrupt: bool,
 }
 
 impl World {
@@ -34,7 +32,7 @@ impl World {
 
     /// The thread has written the snapshot, or the disk had no room for it.
     pub fn finish_snapshot(&mut self, n: usize, snapshot: Snapshot) -> Checked {
-        let is_full = !self.nodes[n].snapshots.was_corrupt && chance(&mut self.random, self.profile.broken_snapshot);
+        let is_full = chance(&mut self.random, self.profile.broken_snapshot);
         let result = if is_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
         self.nodes[n].queue(SnapshotResult::Written(result).into());
         self.attend(n)
@@ -42,7 +40,6 @@ impl World {
 
     pub fn verify_snapshot(&mut self, n: usize) {
         let is_corrupt = chance(&mut self.random, self.profile.broken_snapshot);
-        self.nodes[n].snapshots.was_corrupt |= is_corrupt;
         self.nodes[n].queue(SnapshotResult::Verified(if is_corrupt { Err("simulated".into()) } else { Ok(()) }).into());
     }
 

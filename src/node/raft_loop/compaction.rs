@@ -5,6 +5,8 @@
 //!
 //! A `Store` is the state machine, and a `Fact` is the content of a line that the node prints.
 
+use std::time::Duration;
+
 use super::io::Io;
 use super::replica::Replica;
 use crate::disk::DiskError;
@@ -16,6 +18,9 @@ use crate::store::Store;
 use crate::types::message::SendChunk;
 use crate::types::{Record, SnapshotMeta};
 
+/// The delay before the second attempt to replace a corrupt snapshot. It doubles, because each attempt adds a log file.
+const FIRST_REPAIR_DELAY: Duration = Duration::from_millis(100);
+
 pub struct Compaction<I: Io> {
     /// The log is compacted only when it is larger than this.
     min_log_bytes: u64,
@@ -25,6 +30,9 @@ pub struct Compaction<I: Io> {
     verifying: Option<SnapshotMeta>,
     /// The snapshot on disk, unless its file is corrupt.
     current: Option<SnapshotMeta>,
+    /// While the file is corrupt: the time of the next attempt to replace it, and the delay after that attempt.
+    repair_at: Duration,
+    repair_delay: Duration,
     /// A leader's complete snapshot, which the next step may install.
     received: Option<I::Received>,
     /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
@@ -33,7 +41,16 @@ pub struct Compaction<I: Io> {
 
 impl<I: Io> Compaction<I> {
     pub fn new(min_log_bytes: u64, current: Option<SnapshotMeta>) -> Self {
-        Compaction { min_log_bytes, is_writing: false, verifying: None, current, received: None, installed_store: None }
+        Compaction {
+            min_log_bytes,
+            is_writing: false,
+            verifying: None,
+            current,
+            repair_at: Duration::ZERO,
+            repair_delay: FIRST_REPAIR_DELAY,
+            received: None,
+            installed_store: None,
+        }
     }
 
     /// Handles a result of the snapshot thread. Returns the input for the algorithm, if there is one.
@@ -45,7 +62,10 @@ impl<I: Io> Compaction<I> {
         match result {
             SnapshotResult::Written(Ok(snapshot)) => self.publish(snapshot, replica),
             SnapshotResult::Written(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
-            SnapshotResult::Verified(result) => self.on_verified(result, replica).map(|()| None),
+            SnapshotResult::Verified(result) => {
+                self.on_verified(result, replica);
+                Ok(None)
+            }
             SnapshotResult::Received(meta, snapshot) => Ok(Some(self.on_received(meta, snapshot?, replica))),
         }
     }
@@ -58,16 +78,21 @@ impl<I: Io> Compaction<I> {
         // After a restart, applying the log takes many steps. Wait until that is done, because rotating copies all
         // unapplied entries to the new file.
         let is_applying = store.last_applied() < raft.commit_index();
-        if self.is_writing || is_applying || raft.snapshot_due(&files).is_none() {
+        // A corrupt snapshot is replaced even if that frees no space. The log may not grow until a follower has it.
+        let is_damaged = self.current.is_none() && raft.snapshot().is_some();
+        let is_repair_due = is_damaged && replica.io.now() >= self.repair_at;
+        if self.is_writing || is_applying || !(is_repair_due || raft.snapshot_due(&files).is_some()) {
             return Ok(());
         }
-        // `on_verified` has dropped a corrupt snapshot file, so a new one is needed even if it frees no space.
-        let is_damaged = self.current.is_none() && raft.snapshot().is_some();
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
         let needs_snapshot = is_damaged || frees_enough(snapshot_bytes + size.log_bytes, store.strings().bytes());
         let needs_new_file = needs_snapshot || size.active_bytes > self.min_log_bytes;
         if !needs_new_file || !replica.check_files()? {
             return Ok(());
+        }
+        if is_repair_due {
+            self.repair_at = replica.io.now() + self.repair_delay;
+            self.repair_delay *= 2;
         }
         if needs_snapshot { self.start_snapshot(replica) } else { rotate_log(replica, I::rotate) }
     }
@@ -94,8 +119,7 @@ impl<I: Io> Compaction<I> {
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica<I>) -> Result<(), DiskError> {
         self.is_writing = false;
         let DiskError { path, what: description, no_room: true, .. } = error else { return Err(error) };
-        let help =
-            "help: free some disk space. The node keeps running, and retries when the log has grown by the same amount";
+        let help = "help: free some disk space. The node keeps running, and retries later";
         replica.report(Fact::Error { text: format!("{}: {description}; {help}", path.display()) });
         Ok(())
     }
@@ -108,22 +132,19 @@ impl<I: Io> Compaction<I> {
         }
     }
 
-    /// Handles the result of `verify`. Writes a new snapshot if the verified one is corrupt, and is still the current
-    /// one.
-    fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica<I>) -> Result<(), DiskError> {
-        match self.verifying.take().zip(result.err()) {
-            Some((meta, reason)) if self.current == Some(meta) => {
-                // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise
-                // receive and reject the corrupt one again and again.
-                self.current = None;
-                let text = format!(
-                    "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not \
-                     trust this disk"
-                );
-                replica.report(Fact::Error { text });
-                if self.is_writing { Ok(()) } else { self.start_snapshot(replica) }
-            }
-            _ => Ok(()),
+    /// Handles the result of `verify`. If the current snapshot is corrupt, `compact_if_due` will write a new one.
+    fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica<I>) {
+        if let Some((meta, reason)) = self.verifying.take().zip(result.err())
+            && self.current == Some(meta)
+        {
+            // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise receive
+            // and reject the corrupt one again and again.
+            (self.current, self.repair_at, self.repair_delay) = (None, Duration::ZERO, FIRST_REPAIR_DELAY);
+            let text = format!(
+                "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not trust \
+                 this disk"
+            );
+            replica.report(Fact::Error { text });
         }
     }
 
