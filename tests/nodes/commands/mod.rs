@@ -8,6 +8,7 @@ mod fault;
 mod first_day;
 mod keys;
 mod play;
+mod quoted;
 mod scenario;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;

@@ -1,19 +1,19 @@
 //! `client append`: appends strings to the replicated log, or to the list stored under a key. Retries never append a
 //! string twice.
 
-use std::io::{self, BufRead, Read};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
+mod input;
+
+use std::io;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::WINDOW;
-use raft_lab::text::utf16::in_utf8;
-use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
-use crate::net::thread::start_thread;
 use crate::net::writer::{Resume, Writer, summary};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
+use input::{LineFormat, change, read_lines};
 
 pub const COMMAND: Command = Command {
     usage: "append [OPTIONS] TEXT…",
@@ -29,6 +29,8 @@ Options:
   --key KEY          Append to the list under KEY instead, and create the key if
                      needed. All TEXT arguments go into one entry
   --node N           Send to node N only. Fails unless N is the leader
+  --quoted           With -, read the output of `client log`, or with --key,
+                     the output of `client get`
   --resume SESSION   Continue an interrupted `append -` without duplicates.
                      Give the same input again, and the last --resume option
                      that the interrupted command printed
@@ -42,7 +44,7 @@ Retries never append a string twice. After a timeout, the error says which
 strings may still be committed. TEXT is UTF-8, up to 65536 bytes. If it starts
 with --, put the argument -- before it.
 ",
-    flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--resume", Some("SESSION"))],
+    flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--quoted", None), ("--resume", Some("SESSION"))],
     run: Action::WithCluster(run),
 };
 
@@ -54,21 +56,22 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let reads_stdin = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
     match texts {
         [] => usage_error("append expects TEXT…, or - to read standard input"),
-        [_] if reads_stdin => append_lines(writer, key, arguments.value("--resume")),
+        [_] if reads_stdin => append_lines(writer, key, arguments),
         _ if reads_stdin => {
             usage_error("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
         }
         _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
+        _ if arguments.has("--quoted") => usage_error("append: --quoted works only with -"),
         // All strings for a key become one entry.
         _ if key.is_some() => write_changes(writer, vec![change(key, texts)]),
         _ => write_changes(writer, texts.iter().map(|text| change(key, &[text])).collect()),
     }
 }
 
-fn append_lines(mut writer: Writer, key: Option<&str>, resume: Option<&str>) -> Result<(), Failure> {
+fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
     // This reports a wrong key before it reads any input.
     change(key, &[""]).check().map_err(Failure::Usage)?;
-    let resume = resume.map(|value| {
+    let resume = arguments.value("--resume").map(|value| {
         let message =
             || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
         Resume::parse(value).ok_or_else(|| Failure::Usage(message()))
@@ -78,16 +81,12 @@ fn append_lines(mut writer: Writer, key: Option<&str>, resume: Option<&str>) -> 
     if already_appended > 0 {
         report(format_args!("client: skipping the first {already_appended} lines, which are already appended\n"));
     }
-    write_pipelined(writer, &read_lines(io::stdin(), key, already_appended)?, ProgressLine::new(true))
-}
-
-/// Appends these strings to the list of the key. Without a key it appends the first of them to the log.
-fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
-    let mut texts = texts.iter().map(AsRef::as_ref);
-    match key {
-        Some(key) => Change::write(WriteKind::Append, key, texts),
-        None => Change::Append(texts.next().unwrap_or_default().into()),
-    }
+    let format = match (arguments.has("--quoted"), key) {
+        (false, _) => LineFormat::Plain,
+        (true, None) => LineFormat::Log,
+        (true, Some(_)) => LineFormat::List,
+    };
+    write_pipelined(writer, &read_lines(io::stdin(), format, key, already_appended)?, ProgressLine::new(true))
 }
 
 /// Makes the changes in their order, and prints a line for each.
@@ -175,87 +174,4 @@ fn fill_window(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) 
         }
     }
     Ok(())
-}
-
-/// Reads `input` in a thread, so that slow input does not delay the output. Skips the first `skip_count` lines.
-fn read_lines(
-    input: impl Read + Send + 'static,
-    key: Option<&str>,
-    skip_count: u64,
-) -> Result<Receiver<Result<Change, String>>, Failure> {
-    let (sender, receiver) = sync_channel(4 * WINDOW);
-    let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
-    start_thread("input", move || {
-        let mut input = in_utf8(input);
-        for number in 1_u64.. {
-            let Some(line) = read_line(&mut input, number, max_bytes).transpose() else { return };
-            let is_error = line.is_err();
-            let is_skipped = number <= skip_count && !is_error;
-            if !is_skipped && sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
-                return;
-            }
-        }
-    })?;
-    Ok(receiver)
-}
-
-/// One line of up to `max_bytes` bytes without its end; `None` at the end of the input.
-fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<Option<String>, String> {
-    let line_error = |reason: String| {
-        format!("standard input, line {number}: {reason}; this line and the following ones were not appended")
-    };
-    let mut line = Vec::new();
-    let (bom, line_end_len) = ("\u{feff}", 2);
-    input
-        .take((bom.len() + max_bytes + line_end_len) as u64)
-        .read_until(b'\n', &mut line)
-        .map_err(|error| line_error(error.to_string()))?;
-    if line.is_empty() {
-        return Ok(None);
-    }
-    if line.last() == Some(&b'\n') {
-        line.pop();
-        line.pop_if(|last| *last == b'\r');
-    }
-    // Windows puts this mark at the beginning of a file. It is not part of the text.
-    if number == 1 && line.starts_with(bom.as_bytes()) {
-        line.drain(..bom.len());
-    }
-    if line.len() > max_bytes {
-        return Err(line_error(format!("expected at most {max_bytes} bytes, got more")));
-    }
-    String::from_utf8(line).map(Some).map_err(|_| line_error("expected UTF-8".to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn lines(input: &'static [u8]) -> Vec<Result<String, String>> {
-        let text = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
-        read_lines(input, None, 0).unwrap().into_iter().map(|line| line.map(text)).collect()
-    }
-
-    #[test]
-    fn each_input_line_becomes_one_string() {
-        let strings: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
-        assert_eq!(strings, ["a", "", " b ", "last"]);
-        assert!(lines(b"").is_empty());
-    }
-
-    #[test]
-    fn invalid_line_stops_reading_and_is_reported() {
-        let results = lines(b"a\n\xff\nb\n");
-        assert_eq!(results.len(), 2);
-        let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
-        assert_eq!(results[1], Err(message.to_string()));
-        let long: &'static [u8] = Box::leak(vec![b'x'; MAX_TEXT_BYTES + 1].into_boxed_slice());
-        assert!(matches!(&lines(long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
-        assert_eq!(lines(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
-        for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
-            let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
-            let with_bom = lines(Box::leak(with_bom.into_boxed_slice()));
-            assert_eq!((with_bom[0].as_ref().is_ok_and(|line| line.len() == bytes), with_bom.len() == 2), (fits, fits));
-        }
-    }
 }

@@ -1,0 +1,170 @@
+//! Converts the input of `client append` into changes.
+
+use std::io::{BufRead, Read};
+use std::sync::mpsc::{Receiver, sync_channel};
+
+use raft_lab::session::change::Change;
+use raft_lab::session::changes::WINDOW;
+use raft_lab::text::utf16::in_utf8;
+use raft_lab::text::{Word, shorten, unquote};
+use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
+
+use crate::net::thread::start_thread;
+use crate::terminal::output::Failure;
+
+/// An upper bound on a line of `client log`: an entry's id, and a string in which each byte is escaped like `\u{1f}`.
+const MAX_QUOTED_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
+
+/// How a line of standard input holds its string.
+#[derive(Clone, Copy, PartialEq)]
+pub enum LineFormat {
+    Plain,
+    /// The output of `client log`: `2@1 "SET 5"`.
+    Log,
+    /// The output of `client get`: `"cat"`.
+    List,
+}
+
+impl LineFormat {
+    /// Returns the string in a line, which may have up to `max_bytes` bytes.
+    fn parse(self, line: String, max_bytes: usize) -> Result<String, String> {
+        let unexpected = |expected| Err(format!("expected a line of {expected}, got {}", shorten(&line)));
+        let quoted = match (self, line.split_once(' ')) {
+            (LineFormat::Plain, _) => return Ok(line),
+            (LineFormat::Log, Some((id, quoted))) if EntryId::read(id).is_some() => quoted,
+            (LineFormat::Log, _) if line.starts_with('"') => {
+                return Err("the output of `client get` needs --key".into());
+            }
+            (LineFormat::Log, _) => return unexpected("`client log`, like 2@1 \"SET 5\""),
+            (LineFormat::List, _) if line.starts_with('"') => &line,
+            (LineFormat::List, _) => return unexpected("`client get`, like \"cat\""),
+        };
+        match unquote(quoted).map_err(|error| error.to_string())? {
+            text if text.len() > max_bytes => Err(format!("expected at most {max_bytes} bytes, got {}", text.len())),
+            text => Ok(text.into_owned()),
+        }
+    }
+}
+
+/// Appends these strings to the list of the key. Without a key it appends the first of them to the log.
+pub fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
+    let mut texts = texts.iter().map(AsRef::as_ref);
+    match key {
+        Some(key) => Change::write(WriteKind::Append, key, texts),
+        None => Change::Append(texts.next().unwrap_or_default().into()),
+    }
+}
+
+/// Reads `input` in a thread, so that slow input does not delay the output. Skips the first `skip_count` lines.
+pub fn read_lines(
+    input: impl Read + Send + 'static,
+    format: LineFormat,
+    key: Option<&str>,
+    skip_count: u64,
+) -> Result<Receiver<Result<Change, String>>, Failure> {
+    let (sender, receiver) = sync_channel(4 * WINDOW);
+    let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
+    let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_BYTES };
+    start_thread("input", move || {
+        let mut input = in_utf8(input);
+        for number in 1_u64.. {
+            let Some(line) = read_line(&mut input, number, max_line_bytes).transpose() else { return };
+            let line = line.and_then(|line| format.parse(line, max_bytes)).map_err(|reason| {
+                format!("standard input, line {number}: {reason}; this line and the following ones were not appended")
+            });
+            let is_error = line.is_err();
+            let is_skipped = number <= skip_count && !is_error;
+            if !is_skipped && sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
+                return;
+            }
+        }
+    })?;
+    Ok(receiver)
+}
+
+/// One line of up to `max_bytes` bytes without its end; `None` at the end of the input.
+fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<Option<String>, String> {
+    let mut line = Vec::new();
+    let (bom, line_end_len) = ("\u{feff}", 2);
+    input
+        .take((bom.len() + max_bytes + line_end_len) as u64)
+        .read_until(b'\n', &mut line)
+        .map_err(|error| error.to_string())?;
+    if line.is_empty() {
+        return Ok(None);
+    }
+    if line.last() == Some(&b'\n') {
+        line.pop();
+        line.pop_if(|last| *last == b'\r');
+    }
+    // Windows puts this mark at the beginning of a file. It is not part of the text.
+    if number == 1 && line.starts_with(bom.as_bytes()) {
+        line.drain(..bom.len());
+    }
+    if line.len() > max_bytes {
+        return Err(format!("expected at most {max_bytes} bytes, got more"));
+    }
+    String::from_utf8(line).map(Some).map_err(|_| "expected UTF-8".to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(input: &[u8]) -> Vec<Result<String, String>> {
+        lines_as(LineFormat::Plain, input)
+    }
+
+    fn lines_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
+        let text = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
+        read_lines(std::io::Cursor::new(input.to_vec()), format, None, 0)
+            .unwrap()
+            .into_iter()
+            .map(|line| line.map(text))
+            .collect()
+    }
+
+    #[test]
+    fn each_input_line_becomes_one_string() {
+        let strings: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
+        assert_eq!(strings, ["a", "", " b ", "last"]);
+        assert!(lines(b"").is_empty());
+    }
+
+    #[test]
+    fn quoted_line_of_another_form_is_reported() {
+        let too_long = format!("3@1 \"{}\"", "x".repeat(MAX_TEXT_BYTES + 1));
+        for (format, line, reason) in [
+            (LineFormat::Log, "", "expected a line of `client log`"),
+            (LineFormat::Log, r#"ok 3@1 "b""#, "expected a line of `client log`"),
+            (LineFormat::Log, r#""b c""#, "needs --key"),
+            (LineFormat::Log, "3@1 b", "expected a quoted string"),
+            (LineFormat::Log, r#"3@1 "cut of"#, "no closing quote"),
+            (LineFormat::Log, r#"3@1 "\x""#, "unknown escape"),
+            (LineFormat::Log, &too_long, "at most 65536 bytes, got 65537"),
+            (LineFormat::List, r#"3@1 "b""#, "expected a line of `client get`"),
+            (LineFormat::List, r#""b" values=3"#, "after the closing quote"),
+        ] {
+            let valid = if format == LineFormat::Log { r#"2@1 "a""# } else { r#""a""# };
+            let results = lines_as(format, format!("{valid}\n{line}\n{valid}\n").as_bytes());
+            let is_expected = |error: &str| error.starts_with("standard input, line 2: ") && error.contains(reason);
+            assert!(matches!(&results[..], [Ok(_), Err(error)] if is_expected(error)), "{reason}: {results:?}");
+        }
+    }
+
+    #[test]
+    fn invalid_line_stops_reading_and_is_reported() {
+        let results = lines(b"a\n\xff\nb\n");
+        assert_eq!(results.len(), 2);
+        let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
+        assert_eq!(results[1], Err(message.to_string()));
+        let long: &'static [u8] = Box::leak(vec![b'x'; MAX_TEXT_BYTES + 1].into_boxed_slice());
+        assert!(matches!(&lines(long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
+        assert_eq!(lines(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
+        for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
+            let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
+            let with_bom = lines(Box::leak(with_bom.into_boxed_slice()));
+            assert_eq!((with_bom[0].as_ref().is_ok_and(|line| line.len() == bytes), with_bom.len() == 2), (fits, fits));
+        }
+    }
+}
