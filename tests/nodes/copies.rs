@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Stdio;
 
 use crate::common::{Lab, TempDir, copy_folder, free_port, played};
+use crate::missing_entry::{append_everywhere, kill_all};
 
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
@@ -71,6 +72,37 @@ fn the_newest_copy_without_a_snapshot_is_kept() {
 #[test]
 fn the_newest_copy_with_a_snapshot_is_kept() {
     copies_of_a_running_cluster("256");
+}
+
+/// Follows the same steps if the older of the two started copies has a file `committed` that is newer than every log.
+#[test]
+fn newest_copy_wins_after_the_older_one_gives_up_its_entry() {
+    let (mut lab, backup) = (Lab::start_with(3, &TIMERS), TempDir::new());
+    let copy = |node: usize| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string()));
+    lab.wait_for_trust();
+    append_everywhere(&lab, "old");
+    (1..=2).for_each(copy);
+    append_everywhere(&lab, "only in the newest copy");
+    let all = lab.wait_for_equal_logs();
+    copy(3);
+    append_everywhere(&lab, "in no copy");
+    kill_all(&mut lab);
+    fs::copy(lab.data_dir(1).join("committed"), backup.path().join("1/committed")).unwrap();
+
+    restore(&mut lab, &backup);
+    [3, 1].into_iter().for_each(|node| lab.start_node(node));
+    lab.wait_for_lines(1, " is committed", 1);
+    assert_eq!(lab.leader(), None);
+    let status = played::client(&[&lab.peers()], &["status"]);
+    assert!(played::text(&status.stdout).contains("node_1 is missing a committed entry"), "{status:?}");
+
+    lab.kill(1);
+    fs::remove_file(lab.data_dir(1).join("committed")).unwrap();
+    lab.start_node(1);
+    lab.wait_for_leader();
+    lab.start_node(2);
+    lab.append("since the restore");
+    assert_eq!(lab.wait_for_equal_logs()[..all.len()], all, "{}", lab.story());
 }
 
 /// The backup is copied over a directory with a newer snapshot. The node says what it removes, and its advice works.
