@@ -87,7 +87,7 @@ impl<I: Io> Compaction<I> {
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
         let needs_snapshot = is_damaged || frees_enough(snapshot_bytes + size.log_bytes, store.strings().bytes());
         let needs_new_file = needs_snapshot || size.active_bytes > self.min_log_bytes;
-        if !needs_new_file || !replica.check_files()? {
+        if !needs_new_file || !replica.may_change_files()? {
             return Ok(());
         }
         if is_repair_due {
