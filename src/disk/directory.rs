@@ -42,7 +42,7 @@ impl Files {
         Files::try_list(dir).context("list the directory", dir)
     }
 
-    fn try_list(dir: &Path) -> io::Result<Files> {
+    pub(super) fn try_list(dir: &Path) -> io::Result<Files> {
         let mut files = Files::default();
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();

@@ -9,7 +9,7 @@ use super::log_text::{Corruption, wal_name};
 /// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
 ///
 /// The error is fatal, except for a snapshot that does not fit on the disk, a write of the file `committed`, and an
-/// inconclusive check of the directory.
+/// inconclusive result of the raft loop's file check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,

@@ -29,7 +29,7 @@ impl CheckError {
         if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
             return CheckError::lost(path, "deleted or moved");
         }
-        let help = "make the data directory accessible again; until then, snapshots are postponed";
+        let help = "make the data directory accessible again, because the node needs it for snapshots";
         CheckError::Inconclusive(DiskError::new(path, format!("cannot check the file: {error}"), help))
     }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::directory::DataDir;
-use super::files_tests::{chunks, names, receive, sample_log};
+use super::files_tests::{chunks, names, receive, sample_log, wait_for_files};
 use super::tests::{TempDir, entry};
 use super::{CheckError, Wal};
 
@@ -75,6 +75,21 @@ fn other_disk_or_length_fails_the_check() {
     }
 }
 
+#[test]
+fn log_file_of_an_older_or_newer_backup_fails_the_check() {
+    let dir = TempDir::new();
+    let (mut wal, history) = sample_log(&dir);
+    let written = history.rotate(&mut wal, 5).unwrap().write_temp_file().unwrap();
+    wal.publish(written).unwrap();
+    wait_for_files(&dir.0, &["wal.2", "snapshot.2"]);
+    for name in ["wal.1", "wal.3"] {
+        wal.check_files().unwrap();
+        fs::write(dir.0.join(name), "").unwrap();
+        assert_lost(&mut wal, "added");
+        fs::remove_file(dir.0.join(name)).unwrap();
+    }
+}
+
 /// Replaces the directory by one with the same file names, and asserts that `step` leaves these unchanged.
 #[track_caller]
 fn assert_successor_untouched(dir: &Path, step: impl FnOnce()) {
@@ -118,15 +133,20 @@ fn prune_leaves_a_replaced_directory_unchanged() {
 }
 
 #[test]
-fn inconclusive_check_only_aborts_a_transfer() {
+fn inconclusive_check_aborts_a_transfer_and_delays_a_write() {
     let dir = TempDir::new();
-    let (wal, history) = sample_log(&dir);
+    let (mut wal, history) = sample_log(&dir);
+    let job = history.rotate(&mut wal, 5).unwrap();
     let (mut receiver, (meta, text)) = (wal.receiver(), history.snapshot(7));
     let (lock, moved) = (dir.0.join("lock"), dir.0.join("moved"));
     fs::rename(&lock, &moved).unwrap();
     std::os::unix::fs::symlink(&lock, &lock).unwrap();
     let result = receiver.store(&chunks(meta, &text, 50)[0]);
     assert!(matches!(&result, Ok(super::Received::Broken(reason)) if reason.contains("cannot check")), "{result:?}");
+    let writer = std::thread::spawn(|| job.write_temp_file());
+    std::thread::sleep(std::time::Duration::from_millis(50));
+    assert!(!dir.0.join("snapshot.2.tmp").exists());
     fs::rename(&moved, &lock).unwrap();
+    writer.join().unwrap().unwrap();
     receive(&mut receiver, (meta, text));
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use super::active_file::ActiveFile;
 use super::committed::CommitFile;
-use super::directory::{self, DataDir};
+use super::directory::{self, DataDir, Files};
 use super::error::{DiskError, IoContext, is_out_of_space};
 use super::log_text::{self, LogEnd, OPENING_BATCH, wal_name};
 use super::ownership::CheckError;
@@ -58,6 +58,8 @@ pub struct Wal {
     /// The total size of the sealed files found at startup. They still need a snapshot, so they count towards
     /// [`Wal::grown_bytes`] until the next rotation.
     sealed_bytes_at_startup: u64,
+    /// The lowest number of a log file at the last check. That file may be obsolete, but not yet deleted.
+    oldest_file: u64,
     /// The current snapshot, which replaces the start of the log.
     snapshot: Option<Arc<SnapshotFile>>,
     /// The encoded batch being written. Reused to avoid an allocation per batch.
@@ -84,6 +86,7 @@ impl Wal {
             dir: dir.clone(),
             _lock: lock,
             owner,
+            oldest_file: sealed.first().map_or(active.number, |(number, _)| *number),
             active,
             sealed_bytes_at_startup: sealed.iter().map(|(_, len)| len).sum(),
             sealed,
@@ -124,7 +127,14 @@ impl Wal {
     pub(crate) fn check_files(&mut self) -> Result<(), CheckError> {
         self.commit_file.close_if_lost();
         self.active.check(self.owner)?;
-        self.dir.check()
+        self.dir.check()?;
+        // A backup from before or after a snapshot overwrites nothing, because its log files have other numbers.
+        let numbers = Files::try_list(&self.dir).map_err(|error| CheckError::io(&self.dir, &error))?.wals;
+        if let Some(number) = numbers.iter().find(|number| !(self.oldest_file..=self.active.number).contains(number)) {
+            return Err(CheckError::lost(&self.dir.join(wal_name(*number)), "added"));
+        }
+        self.oldest_file = numbers.into_iter().min().unwrap_or(self.oldest_file);
+        Ok(())
     }
 
     /// Creates a receiver for a leader's snapshots.

@@ -67,7 +67,8 @@ fn inconclusive_check_only_postpones_snapshots() {
     lab.kill(2);
     (0..3).for_each(|_| _ = lab.append(&"x".repeat(2000)));
     lab.wait_for_lines(1, "cannot check the file", 1);
-    assert_eq!((lab.lines_with(1, " ERROR ").len(), lab.lines_with(1, " SNAPSHOT ").len()), (1, 0), "{}", lab.story());
+    assert!(lab.lines_with(1, " SNAPSHOT ").is_empty(), "{}", lab.story());
     set_link(&link, target.path());
     lab.wait_for_lines(1, "SNAPSHOT   made", 1);
+    assert_eq!(lab.lines_with(1, " ERROR ").len(), 1, "{}", lab.story());
 }
