@@ -90,16 +90,16 @@ fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<
         .take((bom.len() + max_bytes + line_end_len) as u64)
         .read_until(b'\n', &mut line)
         .map_err(|error| error.to_string())?;
+    // Windows puts this mark at the beginning of a file. It is not part of the text.
+    if number == 1 && line.starts_with(bom.as_bytes()) {
+        line.drain(..bom.len());
+    }
     if line.is_empty() {
         return Ok(None);
     }
     if line.last() == Some(&b'\n') {
         line.pop();
         line.pop_if(|last| *last == b'\r');
-    }
-    // Windows puts this mark at the beginning of a file. It is not part of the text.
-    if number == 1 && line.starts_with(bom.as_bytes()) {
-        line.drain(..bom.len());
     }
     if line.len() > max_bytes {
         return Err(format!("expected at most {max_bytes} bytes, got more"));
@@ -128,7 +128,9 @@ mod tests {
     fn each_input_line_becomes_one_string() {
         let strings: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
         assert_eq!(strings, ["a", "", " b ", "last"]);
-        assert!(lines(b"").is_empty());
+        for empty_file in [&b""[..], b"\xef\xbb\xbf", b"\xff\xfe"] {
+            assert!(lines(empty_file).is_empty());
+        }
     }
 
     #[test]
