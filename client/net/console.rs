@@ -38,8 +38,9 @@ pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> R
             None => Box::new(io::stdin().lock()),
         };
         loop {
-            let mut line = String::new();
-            let at_eof = !matches!(input.by_ref().take(MAX_COMMAND_BYTES).read_line(&mut line), Ok(1..));
+            let mut line = Vec::new();
+            let at_eof = !matches!(input.by_ref().take(MAX_COMMAND_BYTES).read_until(b'\n', &mut line), Ok(1..));
+            let line = String::from_utf8_lossy(&line);
             if !on_command(if at_eof { ConsoleCommand::Eof } else { parse_command(&line) }) || at_eof {
                 return;
             }

@@ -276,3 +276,10 @@ fn its_nodes_are_the_program_that_it_is_even_after_another_took_its_place() {
     cluster.order("start 1");
     cluster.wait_for(&["node_1  |", "START"]);
 }
+
+#[test]
+fn console_survives_invalid_utf8() {
+    let mut cluster = Running::start(1);
+    cluster.orders.as_mut().unwrap().write_all(b"st\xc3op 1\nstop 1\n").unwrap();
+    cluster.wait_for(&["node_1 has exited"]);
+}
