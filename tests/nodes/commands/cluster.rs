@@ -283,3 +283,16 @@ fn console_survives_invalid_utf8() {
     cluster.orders.as_mut().unwrap().write_all(b"st\xc3op 1\nstop 1\n").unwrap();
     cluster.wait_for(&["node_1 has exited"]);
 }
+
+#[test]
+#[cfg(unix)] // deletes open files
+fn cluster_exits_if_its_data_is_deleted() {
+    let mut command = client(&[]);
+    command.stderr(Stdio::piped());
+    let mut cluster = Running::start_as(command, 1);
+    cluster.wait_for(&[" COMMIT "]);
+    fs::remove_dir_all(cluster.data.path()).unwrap();
+    cluster.wait_for(&[" ERROR ", "deleted or moved"]);
+    let errors = std::io::read_to_string(cluster.child.stderr.take().unwrap()).unwrap();
+    assert!(errors.ends_with("client: all nodes have exited\n"), "{errors}");
+}
