@@ -214,7 +214,8 @@ fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> i
     terminal.wait_for(0, &["HEARTBEAT"]);
 
     flood(&lab, 0..STRINGS);
-    lab.append("the end");
+    // Ask only the leader. A follower would log its redirect, and `count_items` would count that line.
+    lab.ask(lab.wait_for_leader(), "append \"the end\"\n")?;
     assert_eq!(count_items(std::iter::from_fn(|| stream.line().ok())), 6 * STRINGS);
     assert_eq!((count_items(saved_with("\"the end\"", 6).lines().map(String::from)), fast.skipped()), (6 * STRINGS, 0));
     // The reader of the pipe begins only now, and takes at most 4,000 lines per second.
