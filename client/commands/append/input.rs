@@ -160,12 +160,12 @@ mod tests {
         assert_eq!(results.len(), 2);
         let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
         assert_eq!(results[1], Err(message.to_string()));
-        let long: &'static [u8] = Box::leak(vec![b'x'; MAX_TEXT_BYTES + 1].into_boxed_slice());
-        assert!(matches!(&lines(long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
+        let long = vec![b'x'; MAX_TEXT_BYTES + 1];
+        assert!(matches!(&lines(&long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
         assert_eq!(lines(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
         for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
             let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
-            let with_bom = lines(Box::leak(with_bom.into_boxed_slice()));
+            let with_bom = lines(&with_bom);
             assert_eq!((with_bom[0].as_ref().is_ok_and(|line| line.len() == bytes), with_bom.len() == 2), (fits, fits));
         }
     }
