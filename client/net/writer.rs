@@ -9,7 +9,7 @@ use raft_lab::session::exchange::Exchange;
 use raft_lab::session::question::Question;
 use raft_lab::text::{MAX_NUMBER, cut, number, plain, quote};
 use raft_lab::types::field::client_id;
-use raft_lab::types::{ClientId, EntryId, LOG_KEY, Session};
+use raft_lab::types::{ClientId, EntryId, Index, LOG_KEY, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
 use crate::net::leader::ClusterConnection;
@@ -46,6 +46,11 @@ impl Resume {
         let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
         Some(Resume { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
     }
+
+    /// Returns a lower bound on the log index of the first change.
+    pub fn first_index(self) -> Index {
+        if self.earlier_changes == 0 { self.session.born + 1 } else { 1 }
+    }
 }
 
 impl fmt::Display for Resume {
@@ -81,8 +86,14 @@ impl Writer {
         Writer { changes: Changes::independent(), ..Writer::new(options, whom) }
     }
 
-    /// Goes on where another program was cut off. Returns how many changes the caller must leave out.
-    pub fn resume(&mut self, from: Resume) -> Result<u64, Failure> {
+    /// Returns a second connection with the same target, for reads.
+    pub fn new_connection(&self) -> ClusterConnection {
+        ClusterConnection::new(&self.leader.options, self.leader.route.whom)
+    }
+
+    /// Continues the session of an interrupted command. Returns how many changes the caller must skip, and how many
+    /// that command has made. The caller pushes those in between again, to get their answers.
+    pub fn resume(&mut self, from: Resume) -> Result<(u64, u64), Failure> {
         // This number is far ahead, so the store refuses it, and says which number it expects.
         let session = Some(Session { client: from.session, seq: MAX_NUMBER });
         let mut question = Question::new(Change::Append("".into()).request(session), |answer| {
@@ -93,7 +104,7 @@ impl Writer {
                 (self.changes, self.committed) =
                     Changes::resume_with_replay(Session { client: from.session, seq: expected });
                 self.committed += from.earlier_changes;
-                Ok(self.committed)
+                Ok((self.committed, from.earlier_changes + expected.saturating_sub(1)))
             }
             expired => {
                 let text = if let Answer::Error { text, .. } = expired { text } else { expired.to_string() };

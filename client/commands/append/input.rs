@@ -15,6 +15,9 @@ use crate::terminal::output::Failure;
 /// An upper bound on a line of `client log`: an entry's id, and a string in which each byte is escaped like `\u{1f}`.
 const MAX_QUOTED_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 
+/// The changes to make, in order. An invalid line is an error, and ends the input.
+pub type Input = Receiver<Result<Change, String>>;
+
 /// How a line of standard input holds its string.
 #[derive(Clone, Copy, PartialEq)]
 pub enum LineFormat {
@@ -55,13 +58,8 @@ pub fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
     }
 }
 
-/// Reads `input` in a thread, so that slow input does not delay the output. Skips the first `skip_count` lines.
-pub fn read_lines(
-    input: impl Read + Send + 'static,
-    format: LineFormat,
-    key: Option<&str>,
-    skip_count: u64,
-) -> Result<Receiver<Result<Change, String>>, Failure> {
+/// Reads `input` in a thread, so that slow input does not delay the output.
+pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Option<&str>) -> Result<Input, Failure> {
     let (sender, receiver) = sync_channel(4 * WINDOW);
     let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
     let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_BYTES };
@@ -73,8 +71,7 @@ pub fn read_lines(
                 format!("standard input, line {number}: {reason}; this line and the following ones were not appended")
             });
             let is_error = line.is_err();
-            let is_skipped = number <= skip_count && !is_error;
-            if !is_skipped && sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
+            if sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
                 return;
             }
         }
@@ -117,7 +114,7 @@ mod tests {
 
     fn lines_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
         let text = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
-        read_lines(std::io::Cursor::new(input.to_vec()), format, None, 0)
+        read_lines(std::io::Cursor::new(input.to_vec()), format, None)
             .unwrap()
             .into_iter()
             .map(|line| line.map(text))

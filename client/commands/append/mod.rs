@@ -2,9 +2,10 @@
 //! string twice.
 
 mod input;
+mod resume;
 
 use std::io;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use raft_lab::session::change::Change;
@@ -13,7 +14,8 @@ use raft_lab::session::changes::WINDOW;
 use crate::net::writer::{Resume, Writer, summary};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
-use input::{LineFormat, change, read_lines};
+use input::{Input, LineFormat, change, read_lines};
+use resume::ResumeCheck;
 
 pub const COMMAND: Command = Command {
     usage: "append [OPTIONS] TEXT…",
@@ -33,7 +35,8 @@ Options:
                      the output of `client get`
   --resume SESSION   Continue an interrupted `append -` without duplicates.
                      Give the same input again, and the last --resume option
-                     that the interrupted command printed
+                     that the interrupted command printed. Fails if it finds
+                     that the input or the key is different
 
 Examples:
   client append \"SET 5\" \"ADD 1\"
@@ -77,16 +80,15 @@ fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) ->
         Resume::parse(value).ok_or_else(|| Failure::Usage(message()))
     });
     writer.on_session = Some(|token| report(format_args!("client: if this is cut off, go on with --resume {token}\n")));
-    let already_appended = resume.transpose()?.map_or(Ok(0), |token| writer.resume(token))?;
-    if already_appended > 0 {
-        report(format_args!("client: skipping the first {already_appended} lines, which are already appended\n"));
-    }
+    let resume = resume.transpose()?;
     let format = match (arguments.has("--quoted"), key) {
         (false, _) => LineFormat::Plain,
         (true, None) => LineFormat::Log,
         (true, Some(_)) => LineFormat::List,
     };
-    write_pipelined(writer, &read_lines(io::stdin(), format, key, already_appended)?, ProgressLine::new(true))
+    let input = read_lines(io::stdin(), format, key)?;
+    let check = resume.map(|token| ResumeCheck::start(&mut writer, token, key, &input)).transpose()?;
+    write_pipelined(writer, &input, check, ProgressLine::new(true))
 }
 
 /// Makes the changes in their order, and prints a line for each.
@@ -96,13 +98,14 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     // `receiver` is not dropped yet, so sending cannot fail.
     changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
     drop(sender);
-    write_pipelined(writer, &receiver, ProgressLine::new(false))
+    write_pipelined(writer, &receiver, None, ProgressLine::new(false))
 }
 
 /// The same with up to [`WINDOW`] changes under way at a time.
 fn write_pipelined(
     mut writer: Writer,
-    changes: &Receiver<Result<Change, String>>,
+    changes: &Input,
+    mut check: Option<ResumeCheck>,
     progress: ProgressLine,
 ) -> Result<(), Failure> {
     let started = Instant::now();
@@ -111,14 +114,17 @@ fn write_pipelined(
     let mut unprinted = Vec::new();
     let result = loop {
         // After an error of the input or the output it still waits for the answers to what it has sent.
-        if input.is_ok() && output.is_ok() {
+        if input.is_ok() && output.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
             input = fill_window(&mut writer, changes);
         }
         if writer.pending() == 0 {
             break input;
         }
         let mut committed = Vec::new();
-        let step_result = writer.advance(&mut committed);
+        let step_result = match &mut check {
+            Some(check) => check.advance(&mut writer, &mut committed),
+            None => writer.advance(&mut committed),
+        };
         count += committed.len();
         progress.clear();
         if output.is_ok() {
@@ -162,7 +168,7 @@ pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) 
 }
 
 /// Takes changes until the window is full. It waits for the next one only if no answer is missing.
-fn fill_window(writer: &mut Writer, changes: &Receiver<Result<Change, String>>) -> Result<(), Failure> {
+fn fill_window(writer: &mut Writer, changes: &Input) -> Result<(), Failure> {
     while writer.pending() < WINDOW {
         let next = match writer.pending() {
             0 => changes.recv().ok(),

@@ -9,6 +9,7 @@ mod first_day;
 mod keys;
 mod play;
 mod quoted;
+mod resume;
 mod scenario;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
