@@ -5,6 +5,7 @@ use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::{Fault, Held};
 
 use crate::net::faults::join_nodes;
+use crate::net::status::{NodeDetails, leader};
 
 /// What the client knows about the nodes from which it has no answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -19,12 +20,13 @@ pub enum Others {
 
 /// Returns the most important reason why the cluster cannot commit, given each answering node's status and active
 /// faults. Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
-pub fn why_no_commit(answers: &[(&NodeStatus, &[Fault])], others: Others) -> Option<String> {
+pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others) -> Option<String> {
     let statuses = || answers.iter().map(|(status, _)| *status);
     let (size, term) = (statuses().next()?.size, statuses().map(|status| status.term).max()?);
     let (nodes, needed) = (|| (1..=size).map(NodeId), majority(size as usize));
     let status = |node| statuses().find(|status| status.node == node);
-    let faults = |node| answers.iter().filter(move |(status, _)| status.node == node).flat_map(|(_, faults)| *faults);
+    let details = |node| answers.iter().find(|(status, _)| status.node == node).map(|(_, details)| *details);
+    let faults = |node| details(node).into_iter().flat_map(|details| details.faults.iter().flatten());
     let is_seen = |node| statuses().any(|status| status.node == node || status.peers.contains(&(node, true)));
     let is_open = |a, b| {
         (is_seen(a) || others != Others::Stopped)
@@ -51,7 +53,8 @@ pub fn why_no_commit(answers: &[(&NodeStatus, &[Fault])], others: Others) -> Opt
         let verdict = if may_commit { "May be unable to commit" } else { "Cannot commit" };
         format!("{verdict}: only {count} of {size} nodes {verb}, and a majority is {needed}.")
     } else if may_commit {
-        return None;
+        let leader = leader(statuses()).filter(|leader| leader.term == term)?.node;
+        format!("Cannot commit: {leader} is the leader, but it is busy: {}.", details(leader)?.busy.as_ref()?)
     } else if let Some(leader) = nodes().find(|node| status(*node).is_some_and(|it| it.leads() && it.term == term)) {
         let lost = join_nodes(&nodes().filter(|node| !is_linked(leader, *node)).collect::<Vec<_>>());
         format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {lost}.")
@@ -84,7 +87,7 @@ mod tests {
 
     /// Parses `NODE ROLE TERM LEADER CONNECTED[, FAULT]…`. In `2 follower 4 1 13`, node_2 follows node_1 in term 4, and
     /// is connected to node_1 and node_3. `-` means none.
-    fn answer(size: u64, text: &str) -> (NodeStatus, Vec<Fault>) {
+    fn answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
         let [node, role, term, leader, connected] = words[..] else { panic!("{text}") };
@@ -102,7 +105,7 @@ mod tests {
             Ok(Request::Fault(fault)) => fault,
             _ => panic!("{text}"),
         };
-        (*status, parts.map(fault).collect())
+        (*status, NodeDetails { faults: Some(parts.map(fault).collect()), ..NodeDetails::default() })
     }
 
     /// Checks each case: the cluster's size, the state of the other nodes, and the answers, separated by ` | `.
@@ -110,7 +113,7 @@ mod tests {
     fn check(expected: Option<&str>, cases: &[(u64, Others, &str)]) {
         for (size, others, text) in cases {
             let owned: Vec<_> = text.split(" | ").map(|text| answer(*size, text)).collect();
-            let answers: Vec<_> = owned.iter().map(|(status, faults)| (status, &faults[..])).collect();
+            let answers: Vec<_> = owned.iter().map(|(status, details)| (status, details)).collect();
             assert_eq!(why_no_commit(&answers, *others).as_deref(), expected, "{others:?}: {text}");
         }
     }

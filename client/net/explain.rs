@@ -22,6 +22,7 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
         (Whom::Anybody, _) if is_not_ready(route) => "no node is ready yet",
         (Whom::One(_), _) if is_not_ready(route) => "the node is not ready yet",
         (Whom::Anybody | Whom::One(_), _) => "no answer yet",
+        _ if is_leader_busy(route) => "the leader is busy",
         _ if is_unconfirmed(route) => "not confirmed yet",
         _ if stopped.is_empty() && route.endpoints().all.iter().any(knows_leader) => "no answer yet from the leader",
         _ => "no leader yet",
@@ -67,6 +68,13 @@ pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
     }
 }
 
+pub fn status_help(options: &Options) -> String {
+    match options.audience {
+        Audience::Terminal => format!("help: for details, run `{}`", options.runner().client_command("status")),
+        Audience::Http => "help: see GET /admin/cluster".to_string(),
+    }
+}
+
 /// The `help:` line for a cluster without a leader, in which a node waits for an entry that it has lost.
 fn missing_entry_help(options: &Options, node: NodeId, stopped: &[NodeId]) -> String {
     let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/docs/data.md");
@@ -105,11 +113,14 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     let not_ready = || match majority(options.cluster.size() as usize) + stopped.len() > options.cluster.size() as usize
     {
         true => no_majority(),
-        false => format!("help: for details, run `{}`", options.runner().client_command("status")),
+        false => status_help(options),
     };
     let (outcome, help) = match route.whom {
         Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready()),
         Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
+        Whom::Leader | Whom::OneAsLeader(_) if is_leader_busy(route) => {
+            ("the leader is busy, and did not accept the request".to_string(), not_ready())
+        }
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
         Whom::Anybody => (
@@ -164,7 +175,8 @@ fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
 
 /// Why this endpoint has not served the request.
 fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
-    let is_connected = route.address() == Some(&endpoint.address) && !endpoint.has_failed();
+    let is_connected =
+        route.address() == Some(&endpoint.address) && !endpoint.has_failed() && !route.is_busy_leader(endpoint);
     let problem = match &endpoint.problem {
         _ if let Some(why) = endpoint.why_not_ready() => format!("not ready: {why}").into(),
         _ if route.whom == Whom::Anybody && has_conflicting_log(endpoint) => {
@@ -195,6 +207,10 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
 fn is_not_ready<C>(route: &Route<C>) -> bool {
     let is_skipped = |endpoint| route.whom == Whom::Anybody && has_conflicting_log(endpoint);
     relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
+}
+
+fn is_leader_busy<C>(route: &Route<C>) -> bool {
+    route.endpoints().all.iter().any(|endpoint| route.is_busy_leader(endpoint))
 }
 
 fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {

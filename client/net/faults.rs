@@ -8,7 +8,6 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{Fault, Way};
 
-use crate::net::connection::Connection;
 use crate::net::status::{PolledNode, find};
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
@@ -88,19 +87,6 @@ fn send(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAns
         Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
         _ => Err("unexpected answer".into()),
     })
-}
-
-/// The faults in force at the node. `None`: it does not answer, or its version is older than this request.
-pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
-    connection.send([&Request::Faults]).ok()?;
-    let mut faults = Vec::new();
-    loop {
-        match connection.receive(connection.request_timeout).ok()? {
-            Answer::InForce(fault) => faults.push(fault),
-            Answer::EndOfFaults => return Some(faults),
-            _ => return None,
-        }
-    }
 }
 
 /// Ends all faults of links and timers, at all nodes.

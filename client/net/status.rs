@@ -9,7 +9,8 @@ use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
-use raft_lab::wire::client::{Answer, NodeStatus, Request};
+use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
+use raft_lab::wire::fault::Fault;
 use raft_lab::wire::timers;
 
 use crate::net::connection::Connection;
@@ -36,13 +37,55 @@ pub struct PolledNode {
     finished_in_time: bool,
 }
 
+/// The state of a node that is not part of its `status` answer. `None` may also mean that the node did not answer, or
+/// that its version does not support the request.
+#[derive(Default)]
+pub struct NodeDetails {
+    pub faults: Option<Vec<Fault>>,
+    /// The duration of the current disk sync.
+    pub syncing: Option<Duration>,
+    /// The reason why the node rejects all reads and writes.
+    pub busy: Option<String>,
+}
+
 impl PolledNode {
+    pub fn details(&mut self) -> NodeDetails {
+        let faults = self.connection.as_mut().and_then(active_faults);
+        NodeDetails { faults, syncing: self.syncing(), busy: self.why_busy() }
+    }
+
     /// How long the node's current sync has taken. `None`: it does not answer, or its version is older than this
     /// request.
     pub fn syncing(&mut self) -> Option<Duration> {
-        let connection = self.connection.as_mut()?;
-        let answer = connection.request(&Request::Disk, connection.request_timeout).ok()?;
-        if let Answer::Disk { syncing } = answer { Some(syncing) } else { None }
+        if let Answer::Disk { syncing } = self.request(&Request::Disk)? { Some(syncing) } else { None }
+    }
+
+    /// Returns the reason if the node answers all requests with "busy". A `session` request shows that: it changes
+    /// nothing, is not logged, and does not wait for the disk.
+    fn why_busy(&mut self) -> Option<String> {
+        let answer = self.request(&Request::Session)?;
+        if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
+    }
+
+    fn request(&mut self, request: &Request) -> Option<Answer> {
+        // After an error the connection is dropped, because a late answer would be taken for the next one.
+        let mut connection = self.connection.take()?;
+        let answer = connection.request(request, connection.request_timeout).ok()?;
+        self.connection = Some(connection);
+        Some(answer)
+    }
+}
+
+/// The faults in force at the node. `None`: it does not answer, or its version is older than this request.
+pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
+    connection.send([&Request::Faults]).ok()?;
+    let mut faults = Vec::new();
+    loop {
+        match connection.receive(connection.request_timeout).ok()? {
+            Answer::InForce(fault) => faults.push(fault),
+            Answer::EndOfFaults => return Some(faults),
+            _ => return None,
+        }
     }
 }
 

@@ -331,13 +331,13 @@ impl Answer {
         Answer::error(ErrorCode::NoLeader, &format!("{NOT_READY_PREFIX}{reason}"))
     }
 
-    /// Returns the reason if this is the error of a node that is not ready for a local read.
+    /// Returns the reason if this error means that the node cannot serve a local read now, although another node may.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&str> {
-        if let Answer::Error { code: ErrorCode::NoLeader, text } = self {
-            text.strip_prefix(NOT_READY_PREFIX)
-        } else {
-            None
+        match self {
+            Answer::Error { code: ErrorCode::NoLeader, text } => text.strip_prefix(NOT_READY_PREFIX),
+            Answer::Error { code: ErrorCode::Busy, text } => Some(text),
+            _ => None,
         }
     }
 

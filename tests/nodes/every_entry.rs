@@ -186,6 +186,40 @@ fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> 
     Ok(())
 }
 
+#[test]
+#[ignore = "long"]
+fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
+    let mut lab = Lab::prepare(3, &NO_SNAPSHOTS);
+    let (_unread, pipe) = io::pipe()?;
+    for node in 1..=3 {
+        let mut command = lab.command(node);
+        command.stdout(if node == 1 { pipe.try_clone()?.into() } else { Stdio::null() });
+        lab.start_as(node, command);
+    }
+    lab.start_election(1);
+    assert_eq!(lab.wait_for_leader(), 1);
+    flood(&lab, 0..65_000);
+    // Entries share their lines by now, but each fault still gets one, and needs no sync.
+    while !lab.ask(1, "session\n")?[0].starts_with("error busy ") {
+        assert_eq!(lab.ask(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
+    }
+
+    let (peers, cause) = (lab.peers(), "standard output is read too slowly");
+    let run = |arguments: &[&str]| played::client(&[&peers], arguments);
+    let status = run(&["status"]);
+    let last_line = played::text(&status.stdout).lines().last().unwrap();
+    assert!(last_line.starts_with("Cannot commit: node_1 ") && last_line.contains(cause), "{status:?}");
+    assert!(played::text(&run(&["status", "--json"]).stdout).contains(cause));
+    played::done(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
+    played::gave_up(&run(&["--timeout=3", "append", "x"]), &["the leader is busy, and", cause, "client status"]);
+    assert!(run(&["heal"]).status.success());
+
+    assert!(run(&["--timeout=90", "append", "x"]).status.success());
+    assert_eq!(lab.wait_for_end(1).code(), Some(1));
+    assert!(lab.errors(1).concat().contains("standard output has been blocked for 30 s"), "{:?}", lab.errors(1));
+    Ok(())
+}
+
 /// The nodes print colours, as under Compose, and none of them may reach a watcher.
 #[test]
 #[ignore = "long, needs python3"]

@@ -12,9 +12,9 @@ use raft_lab::wire::fault::Fault;
 use super::narrator::{Narrator, truncate_line};
 use super::nodes::ScenarioNodes;
 use crate::net::connection::Connection;
-use crate::net::faults::{active_faults, heal, send_faults};
+use crate::net::faults::{heal, send_faults};
 use crate::net::feed::{FeedItem, WatchedLine};
-use crate::net::status;
+use crate::net::status::{self, active_faults};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::Failure;
 

@@ -73,7 +73,7 @@ pub struct Endpoint<C> {
     pub problem: Option<NoAnswer>,
     /// The longest disk sync that the node has reported during the current request.
     pub longest_sync: Duration,
-    /// Whether the client switched from this endpoint to another because this one was slow.
+    /// Whether the client switched from this endpoint to another because this one was slow or busy.
     pub(super) was_slow: bool,
     /// The time and reason of the node's last "not ready" reply to the current request, a local read.
     pub(super) not_ready: Option<(Duration, String)>,

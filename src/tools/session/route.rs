@@ -291,7 +291,12 @@ impl<C> Route<C> {
     ) -> Result<Option<E::Outcome>, String> {
         self.on_data(now);
         if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
-            self.endpoints.all[link.endpoint].not_ready = Some((now, reason.to_owned()));
+            let endpoint = &mut self.endpoints.all[link.endpoint];
+            match self.whom {
+                Whom::Anybody | Whom::One(_) => endpoint.not_ready = Some((now, reason.to_owned())),
+                // If this is a busy follower, ask another one for the leader's address.
+                Whom::Leader | Whom::OneAsLeader(_) => endpoint.was_slow = true,
+            }
         }
         // The exchange consumes the line, and returns its new state as a `Heard`.
         let reason = match exchange.heard(answer) {
@@ -322,6 +327,7 @@ impl<C> Route<C> {
                 }
                 Ok(format!("says that {leader} is the leader").into())
             }
+            Answer::Error { code: Busy, text } if !self.waits_for_leader() => Ok(format!("is busy: {text}").into()),
             Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } | Answer::Unknown { .. } => {
                 Ok(answer.into())
             }
@@ -363,6 +369,14 @@ impl<C> Route<C> {
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
     pub fn is_answering(&self, now: Duration) -> bool {
         self.link.is_some() && now < self.quiet_since + 2 * CHECK_INTERVAL
+    }
+
+    /// Returns whether the endpoint is a leader that has answered "busy", and has not left a later attempt waiting.
+    #[doc(hidden)]
+    pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
+        let is_waiting = self.address() == Some(&endpoint.address) && !self.is_answering(self.last_tick);
+        let answer = endpoint.problem.as_ref().and_then(|problem| Answer::decode(problem).ok());
+        !is_waiting && matches!(answer, Some(Answer::Error { code: ErrorCode::Busy, .. }))
     }
 
     /// Returns the node whose slow disk is delaying the request, if any.

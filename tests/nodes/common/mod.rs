@@ -169,7 +169,7 @@ impl Lab {
         self.start_election(running[usize::from(self.ports[0]) % running.len()]);
     }
 
-    fn start_election(&self, node: usize) {
+    pub fn start_election(&self, node: usize) {
         let running = self.running();
         self.wait_until("a node reaches the others", || {
             let up = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();

@@ -156,7 +156,7 @@ pub fn gave_up(output: &Output, parts: &[&str]) {
     // Before that it may have said what it waits for.
     let waits = |line: &&str| {
         let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
-        let not_ready = ["no node is ready yet", "the node is not ready yet"];
+        let not_ready = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
         starts.iter().chain(&not_ready).any(|start| line.starts_with(&format!("client: {start}")))
     };
     let lines: Vec<&str> = why.lines().skip_while(waits).collect();
