@@ -1,11 +1,12 @@
 //! The last line of `client status`: why the cluster cannot commit.
 
-use raft_lab::types::{NodeId, Role, majority};
+use raft_lab::types::{EntryId, NodeId, Role, majority};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::{Fault, Held};
 
+use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
-use crate::net::status::{NodeDetails, leader};
+use crate::net::status::{NodeDetails, leader, untrusted_nodes};
 
 /// What the client knows about the nodes from which it has no answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -18,49 +19,45 @@ pub enum Others {
     NotAsked,
 }
 
-/// Returns the most important reason why the cluster cannot commit, given each answering node's status and active
-/// faults. Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
-pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others) -> Option<String> {
-    let statuses = || answers.iter().map(|(status, _)| *status);
-    let (size, term) = (statuses().next()?.size, statuses().map(|status| status.term).max()?);
-    let (nodes, needed) = (|| (1..=size).map(NodeId), majority(size as usize));
-    let status = |node| statuses().find(|status| status.node == node);
-    let details = |node| answers.iter().find(|(status, _)| status.node == node).map(|(_, details)| *details);
-    let faults = |node| details(node).into_iter().flat_map(|details| details.faults.iter().flatten());
-    let is_seen = |node| statuses().any(|status| status.node == node || status.peers.contains(&(node, true)));
-    let is_open = |a, b| {
-        (is_seen(a) || others != Others::Stopped)
-            && status(a).is_none_or(|status| status.peers.contains(&(b, true)))
-            && !faults(a).any(|fault| blocks_link(fault) && fault.peers().contains(&b))
+/// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help. `hint`
+/// says how to bring back the nodes that have not answered.
+///
+/// Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
+pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others, hint: Option<&str>) -> Option<String> {
+    let statuses: Vec<_> = answers.iter().map(|(status, _)| *status).collect();
+    let (size, term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
+    let view = ClusterView { answers, others, size, untrusted: untrusted_nodes(&statuses) };
+    let (count, needed) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
+    let with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
+        view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= needed)
     };
-    // An RPC needs both directions, so a problem at either end breaks the link.
-    let is_linked = |a, b| a == b || (is_open(a, b) && is_open(b, a));
-    // A node that does not answer may be a leader. A node rejects a leader of an earlier term.
-    let accepts = |node, leader| match (status(node), status(leader)) {
-        (node, Some(leader)) => leader.leads() && node.is_none_or(|node| node.term <= leader.term),
-        (node, None) => node.is_none_or(|node| node.leader == Some(leader)),
-    };
-    let may_commit = nodes().any(|a| nodes().filter(|b| is_linked(a, *b) && accepts(*b, a)).count() >= needed);
-    let electable: Vec<_> = nodes().filter(|a| nodes().filter(|b| is_linked(*a, *b)).count() >= needed).collect();
-    let candidates = electable.iter().filter_map(|node| status(*node));
+    let connected = with_majority(&|a, b| view.is_linked(a, b));
+    let electable = with_majority(&|voter, candidate| view.would_vote(voter, candidate));
+    let may_commit = !with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
+    let leader = leader(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
+    let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
-    let count = nodes().filter_map(status).count();
     // A frozen node keeps its connections open for a while, so without a leader they prove nothing.
-    let is_doubtful = may_commit && count < needed && statuses().all(|status| status.leader.is_none());
+    let is_doubtful = may_commit && count < needed && statuses.iter().all(|status| status.leader.is_none());
+    let is_blocked_by_data =
+        electable.is_empty() && !connected.is_empty() || leader.is_some_and(|leader| connected.contains(&leader));
 
-    Some(if others != Others::NotAsked && (is_doubtful || nodes().filter(|node| is_seen(*node)).count() < needed) {
+    Some(if others != Others::NotAsked && (is_doubtful || view.nodes(|node| view.is_seen(node)).len() < needed) {
         let verb = if count == 1 { "answers" } else { "answer" };
         let verdict = if may_commit { "May be unable to commit" } else { "Cannot commit" };
         format!("{verdict}: only {count} of {size} nodes {verb}, and a majority is {needed}.")
     } else if may_commit {
-        let leader = leader(statuses()).filter(|leader| leader.term == term)?.node;
-        format!("Cannot commit: {leader} is the leader, but it is busy: {}.", details(leader)?.busy.as_ref()?)
-    } else if let Some(leader) = nodes().find(|node| status(*node).is_some_and(|it| it.leads() && it.term == term)) {
-        let lost = join_nodes(&nodes().filter(|node| !is_linked(leader, *node)).collect::<Vec<_>>());
+        format!("Cannot commit: {} is the leader, but it is busy: {}.", leader?, view.details(leader?)?.busy.as_ref()?)
+    } else if is_blocked_by_data {
+        let problem = describe_data_loss(&statuses).unwrap_or("the nodes with the newest log are cut off".into());
+        let hint = hint.unwrap_or("Check the connections, and see the lines above");
+        format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
+    } else if let Some(leader) = leader {
+        let lost = join_nodes(&view.nodes(|node| !view.is_linked(leader, node)));
         format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {lost}.")
     } else if electable.is_empty() {
         format!("Cannot commit: no node can reach a majority, which is {needed} of {size} nodes.")
-    } else if electable.iter().all(|node| faults(*node).any(|fault| *fault == Fault::Timer { runs: false })) {
+    } else if electable.iter().all(|node| view.faults(*node).contains(&Fault::Timer { runs: false })) {
         format!("Cannot commit: an election is needed, but the timers of {} are paused.", join_nodes(&electable))
     } else if let Some(candidate) = candidates.max_by_key(|status| (status.term, status.role == Role::Candidate)) {
         let NodeStatus { node, role, term, .. } = candidate;
@@ -71,6 +68,75 @@ pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others) ->
         // The status already says that the first election has not happened yet.
         return None;
     })
+}
+
+/// What the answers show about each node, and each pair of nodes.
+struct ClusterView<'a> {
+    answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
+    others: Others,
+    size: u64,
+    untrusted: Vec<NodeId>,
+}
+
+impl ClusterView<'_> {
+    fn nodes(&self, predicate: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        (1..=self.size).map(NodeId).filter(|node| predicate(*node)).collect()
+    }
+
+    fn status(&self, node: NodeId) -> Option<&NodeStatus> {
+        self.answers.iter().map(|(status, _)| *status).find(|status| status.node == node)
+    }
+
+    fn details(&self, node: NodeId) -> Option<&NodeDetails> {
+        self.answers.iter().find(|(status, _)| status.node == node).map(|(_, details)| *details)
+    }
+
+    fn faults(&self, node: NodeId) -> &[Fault] {
+        self.details(node).and_then(|details| details.faults.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns whether the node has answered, or is connected to one that has.
+    fn is_seen(&self, node: NodeId) -> bool {
+        self.answers.iter().any(|(status, _)| status.node == node || status.peers.contains(&(node, true)))
+    }
+
+    /// An RPC needs both directions, so a problem at either end breaks the link.
+    fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
+        let is_open = |a, b| {
+            (self.is_seen(a) || self.others != Others::Stopped)
+                && self.status(a).is_none_or(|status| status.peers.contains(&(b, true)))
+                && !self.faults(a).iter().any(|fault| blocks_link(fault) && fault.peers().contains(&b))
+        };
+        a == b || (is_open(a, b) && is_open(b, a))
+    }
+
+    /// Returns whether the nodes are linked and trusted, and can have the same log.
+    fn can_cooperate(&self, a: NodeId, b: NodeId) -> bool {
+        let has_conflict = |node| self.status(node).is_some_and(NodeStatus::has_conflicting_log);
+        let are_trusted = !self.untrusted.contains(&a) && !self.untrusted.contains(&b);
+        self.is_linked(a, b) && are_trusted && has_conflict(a) == has_conflict(b)
+    }
+
+    /// A node that has not answered may be a leader. A node rejects a leader of an earlier term.
+    fn would_follow(&self, follower: NodeId, leader: NodeId) -> bool {
+        let accepts = match (self.status(follower), self.status(leader)) {
+            (follower, Some(leader)) => leader.leads() && follower.is_none_or(|follower| follower.term <= leader.term),
+            (follower, None) => follower.is_none_or(|follower| follower.leader == Some(leader)),
+        };
+        accepts && self.can_cooperate(follower, leader)
+    }
+
+    /// Applies the election restriction (§5.4.1), and the rules of `src/raft/missing_entry.rs`.
+    fn would_vote(&self, voter: NodeId, candidate: NodeId) -> bool {
+        let last = |node| self.status(node).map(|status| status.last);
+        let is_up_to_date = last(candidate).is_none() || last(candidate) >= last(voter).max(self.awaited_entry(voter));
+        is_up_to_date && self.awaited_entry(candidate).is_none() && self.can_cooperate(voter, candidate)
+    }
+
+    /// Returns the node's missing entry, unless it reaches all other nodes. It then gets the entry, or gives it up.
+    fn awaited_entry(&self, node: NodeId) -> Option<EntryId> {
+        self.details(node)?.missing_entry.filter(|_| !self.nodes(|peer| !self.can_cooperate(node, peer)).is_empty())
+    }
 }
 
 /// Whether the fault stops all messages in at least one direction.
@@ -85,27 +151,29 @@ mod tests {
     use super::Others::{NotAsked, Silent, Stopped};
     use super::*;
 
-    /// Parses `NODE ROLE TERM LEADER CONNECTED[, FAULT]…`. In `2 follower 4 1 13`, node_2 follows node_1 in term 4, and
-    /// is connected to node_1 and node_3. `-` means none.
+    /// Parses `NODE ROLE TERM LEADER CONNECTED [LAST [UNTRUSTED]][, FAULT]…`. In `2 follower 4 1 13`, node_2 follows
+    /// node_1 in term 4, and is connected to node_1 and node_3. `-` means none. A missing entry is always 5@1.
     fn answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
-        let [node, role, term, leader, connected] = words[..] else { panic!("{text}") };
+        let [node, role, term, leader, connected, ..] = words[..] else { panic!("{text}") };
+        let (last, untrusted) = (words.get(5).unwrap_or(&"1@1"), words.get(6).unwrap_or(&"none"));
         let leader = if leader == "-" { "none".to_string() } else { format!("node_{leader}") };
         let peers = (1..=size).map(|peer| peer.to_string()).filter(|peer| peer != node);
         let peers = peers.map(|peer| format!("node_{peer}:{}", if connected.contains(&peer) { "up" } else { "down" }));
         let peers = if size == 1 { "none".to_string() } else { peers.collect::<Vec<_>>().join(",") };
         let line = format!(
-            "status node=node_{node} role={role} term={term} leader={leader} last=1@1 commit=1 applied=1 \
+            "status node=node_{node} role={role} term={term} leader={leader} last={last} commit=1 applied=1 \
              leader-commit=1 snapshot=0@0 log-len=1 log-bytes=1 snapshot-bytes=0 keys=0 peers={peers} progress=none \
-             heard=never size={size} uptime=1.0 syncs=1 sent=1"
+             heard=never size={size} uptime=1.0 syncs=1 sent=1 untrusted={untrusted}"
         );
         let Ok(Answer::Status(status)) = Answer::decode(&line) else { panic!("{line}") };
         let fault = |text| match Request::decode(&format!("fault {text}")) {
             Ok(Request::Fault(fault)) => fault,
             _ => panic!("{text}"),
         };
-        (*status, NodeDetails { faults: Some(parts.map(fault).collect()), ..NodeDetails::default() })
+        let missing_entry = status.has_missing_entry().then_some(EntryId::new(5, 1));
+        (*status, NodeDetails { faults: Some(parts.map(fault).collect()), missing_entry, ..NodeDetails::default() })
     }
 
     /// Checks each case: the cluster's size, the state of the other nodes, and the answers, separated by ` | `.
@@ -114,13 +182,13 @@ mod tests {
         for (size, others, text) in cases {
             let owned: Vec<_> = text.split(" | ").map(|text| answer(*size, text)).collect();
             let answers: Vec<_> = owned.iter().map(|(status, details)| (status, details)).collect();
-            assert_eq!(why_no_commit(&answers, *others).as_deref(), expected, "{others:?}: {text}");
+            assert_eq!(why_no_commit(&answers, *others, Some("HINT")).as_deref(), expected, "{others:?}: {text}");
         }
     }
 
     #[test]
     fn no_line_if_the_cluster_may_commit() {
-        assert_eq!(why_no_commit(&[], Stopped), None);
+        assert_eq!(why_no_commit(&[], Stopped, None), None);
         let cases = [
             (1, Stopped, "1 leader 4 1 -"),
             (3, Stopped, "1 leader 4 1 23 | 2 follower 4 1 13 | 3 follower 4 1 12"),
@@ -171,6 +239,36 @@ mod tests {
     }
 
     #[test]
+    fn nodes_that_have_lost_data_do_not_count() {
+        let (untrusted, missing) = ("node_2 is not trusted", "node_2 is missing a committed entry");
+        for (text, problem) in [
+            ("1 leader 4 1 2 2@1 node_2:other-disk | 2 follower 0 - 1", untrusted),
+            ("1 pre-candidate 4 - 2 2@1 node_2:other-disk | 2 follower 0 - 1", untrusted),
+            ("1 pre-candidate 4 - 2 2@1 node_2:being-readmitted | 2 follower 0 - 1", untrusted),
+            ("1 pre-candidate 4 - 2 4@1 | 2 follower 4 - 1 2@1 node_2:missing-entry", missing),
+            (
+                "1 follower 4 - 23 2@1 node_2:other-disk,node_3:other-disk | 2 follower 0 - 13 | 3 follower 0 - 12",
+                "node_2 and node_3 are not trusted",
+            ),
+            (
+                "1 leader 4 1 2 | 2 follower 4 1 1 1@1 node_2:other-cluster",
+                "node_2 is in conflict with the leader's log",
+            ),
+        ] {
+            let expected = format!("Cannot commit: no node can get a majority, because {problem}. HINT.");
+            check(Some(&expected), &[(3, Stopped, text)]);
+        }
+        let waiting_helps = [
+            "1 follower 4 - 2 5@1 | 2 follower 4 - 1 2@1 node_2:missing-entry",
+            "1 follower 4 - 23 1@1 node_1:missing-entry | 2 follower 4 - 13 1@1 node_2:missing-entry | 3 follower 4 - 12",
+            "1 follower 4 - 2 1@1 node_2:being-readmitted | 2 follower 0 - 1 0@0",
+            "1 follower 4 - 2 2@1 node_2:not-named | 2 follower 0 - 1",
+        ];
+        let expected = "Cannot commit yet: no leader of term 4 answers, so an election is needed.";
+        check(Some(expected), &waiting_helps.map(|text| (3, Stopped, text)));
+    }
+
+    #[test]
     fn without_a_leader_the_line_describes_the_election() {
         for (text, expected) in [
             (
@@ -180,6 +278,10 @@ mod tests {
             (
                 "1 pre-candidate 4 - - | 2 follower 4 1 3, timer off | 3 follower 4 1 2, timer off",
                 "Cannot commit: an election is needed, but the timers of node_2, node_3 are paused.",
+            ),
+            (
+                "1 pre-candidate 4 - 2 | 2 follower 4 - 1 2@1, timer off",
+                "Cannot commit: an election is needed, but the timers of node_2 are paused.",
             ),
             (
                 "1 leader 4 1 - | 2 candidate 5 - 3 | 3 pre-candidate 5 - 2",

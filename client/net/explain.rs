@@ -7,15 +7,16 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 
-use crate::terminal::container::Runner;
+use crate::net::advice::{Unreachable, majority_help, status_help};
 use crate::terminal::options::{Audience, Options};
 
 const NOT_FOUND: &str = "not found at any address of the cluster";
 
 /// What the client waits for, and which nodes are unreachable.
 pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
-    let label = |(node, address): (Option<NodeId>, &str)| node.map_or(address.to_string(), |node| node.to_string());
-    let stopped: Vec<String> = stopped(route, cluster).into_iter().map(label).collect();
+    let stopped = unreachable(route, cluster).into_iter().filter(|(.., why)| why.is_stopped());
+    let stopped: Vec<_> =
+        stopped.map(|(node, address, _)| node.map_or(address.into(), |node| node.to_string())).collect();
     let knows_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let reason = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
@@ -34,54 +35,14 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     }
 }
 
-/// The addresses of nodes that are probably stopped, each with its node. That is unknown if the user's list is not in
-/// the order of the nodes.
-fn stopped<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str)> {
+/// Each address that has not answered, with its node and the kind of error. The node is unknown if the user's list is
+/// not in the order of the nodes.
+fn unreachable<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, Why)> {
     let members = || cluster.members().zip(&route.endpoints().all);
     let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
-    let is_stopped = |endpoint: &Endpoint<C>| {
-        let is_up = endpoint.status().is_some() || route.address() == Some(&endpoint.address);
-        !is_up && endpoint.problem.as_ref().is_some_and(|problem| problem.why.is_stopped())
-    };
-    let stopped = members().filter(|(_, endpoint)| is_stopped(endpoint));
-    stopped.map(|((node, address), _)| (in_order.then_some(node), address)).collect()
-}
-
-/// The `help:` line for a cluster without a leader. It suggests starting nodes if too many seem to be stopped.
-/// They may also be running and disconnected from the network.
-pub fn majority_help(options: &Options, stopped: &[NodeId]) -> String {
-    let (runner, size) = (options.runner(), options.cluster.size() as usize);
-    let general = "help: a majority of the nodes must be running and connected";
-    let lacking = majority(size).saturating_sub(size - stopped.len());
-    let start = runner.start_hint(&stopped[..lacking]);
-    match (lacking, runner) {
-        _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
-        (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client_command("heal")),
-        (_, Runner::Compose) if stopped.len() == size => {
-            "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
-        }
-        _ if stopped.len() == size => {
-            "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
-                .into()
-        }
-        _ => format!("help: no majority is reachable. If {} are stopped, {start}", join_with_and(stopped)),
-    }
-}
-
-pub fn status_help(options: &Options) -> String {
-    match options.audience {
-        Audience::Terminal => format!("help: for details, run `{}`", options.runner().client_command("status")),
-        Audience::Http => "help: see GET /admin/cluster".to_string(),
-    }
-}
-
-/// The `help:` line for a cluster without a leader, in which a node waits for an entry that it has lost.
-fn missing_entry_help(options: &Options, node: NodeId, stopped: &[NodeId]) -> String {
-    let help = format!("help: {node} is missing a committed entry; see \"A missing entry\" in client/docs/data.md");
-    match stopped {
-        [] => help,
-        _ => format!("{help}. Unless you have just restored a backup, {}", options.runner().start_hint(stopped)),
-    }
+    let is_connected = |endpoint: &Endpoint<C>| route.address() == Some(&endpoint.address) && !endpoint.has_failed();
+    let down = members().filter(|(_, endpoint)| endpoint.status().is_none() && !is_connected(endpoint));
+    down.map(|((node, address), endpoint)| (in_order.then_some(node), address, problem(route, endpoint).why)).collect()
 }
 
 /// The error if the connected node has refused a request, and every other node would do the same.
@@ -104,17 +65,18 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         Audience::Http => ("only=node", "Try again"),
     };
     let start = |node| options.runner().start_hint(&[node]);
-    let stopped: Vec<NodeId> = stopped(route, &options.cluster).into_iter().filter_map(|(node, _)| node).collect();
-    let lagging = route.endpoints().all.iter().filter_map(Endpoint::status).find(|status| status.has_missing_entry());
-    let no_majority = || match lagging {
-        Some(status) if options.audience == Audience::Terminal => missing_entry_help(options, status.node, &stopped),
-        _ => majority_help(options, &stopped),
-    };
-    let not_ready = || match majority(options.cluster.size() as usize) + stopped.len() > options.cluster.size() as usize
-    {
+    let failures = unreachable(route, &options.cluster);
+    let failures = || failures.iter().filter_map(|(node, _, why)| Some(((*node)?, *why)));
+    let unreachable = Unreachable::new(failures());
+    let statuses: Vec<_> = route.endpoints().all.iter().filter_map(Endpoint::status).collect();
+    let no_majority = || majority_help(options, &unreachable, &statuses);
+    let size = options.cluster.size() as usize;
+    let not_ready = || match majority(size) + unreachable.stopped.len() > size {
         true => no_majority(),
         false => status_help(options),
     };
+    let unpause =
+        |node| Unreachable::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
     let (outcome, help) = match route.whom {
         Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready()),
         Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
@@ -123,11 +85,14 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         }
         Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
         Whom::Leader => ("no leader was found".to_string(), no_majority()),
-        Whom::Anybody => (
-            "no node answered".to_string(),
-            format!("help: one node is enough. If all are stopped, {}", start(NodeId(1))),
-        ),
-        Whom::One(node) => (format!("{node} did not answer"), format!("help: if it is stopped, {}", start(node))),
+        Whom::Anybody => {
+            let hint = unpause(NodeId(1)).unwrap_or_else(|| format!("If all are stopped, {}", start(NodeId(1))));
+            ("no node answered".to_string(), format!("help: one node is enough. {hint}"))
+        }
+        Whom::One(node) => {
+            let hint = unpause(node).map(|hint| format!(". {hint}")).unwrap_or_default();
+            (format!("{node} did not answer"), format!("help: if it is stopped, {}{hint}", start(node)))
+        }
         Whom::OneAsLeader(node) => (
             format!("the request to {node} failed"),
             format!(
@@ -221,28 +186,4 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| problem(route, endpoint).why == Why::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::terminal::options::DEFAULT_TIMEOUT;
-
-    #[test]
-    fn help_names_enough_nodes_for_a_majority() {
-        let help = |size, stopped: &[u64]| {
-            let cluster = Cluster::of_size(size).unwrap();
-            let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
-            majority_help(&options, &stopped.iter().copied().map(NodeId).collect::<Vec<_>>())
-        };
-        assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
-        assert!(
-            help(5, &[1, 2, 4, 5])
-                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2`")
-        );
-        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
-        for stopped in [&[][..], &[3]] {
-            assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
-        }
-    }
 }

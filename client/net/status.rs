@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
-use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
+use raft_lab::text::Word;
+use raft_lab::types::{Distrust, EntryId, MAX_CLUSTER_SIZE, MAX_NUMBER, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 use raft_lab::wire::timers;
@@ -46,12 +47,14 @@ pub struct NodeDetails {
     pub syncing: Option<Duration>,
     /// The reason why the node rejects all reads and writes.
     pub busy: Option<String>,
+    /// The committed entry that the node has lost.
+    pub missing_entry: Option<EntryId>,
 }
 
 impl PolledNode {
     pub fn details(&mut self) -> NodeDetails {
         let faults = self.connection.as_mut().and_then(active_faults);
-        NodeDetails { faults, syncing: self.syncing(), busy: self.why_busy() }
+        NodeDetails { faults, syncing: self.syncing(), busy: self.why_busy(), missing_entry: self.missing_entry() }
     }
 
     /// How long the node's current sync has taken. `None`: it does not answer, or its version is older than this
@@ -65,6 +68,13 @@ impl PolledNode {
     fn why_busy(&mut self) -> Option<String> {
         let answer = self.request(&Request::Session)?;
         if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
+    }
+
+    /// Returns the id of the missing entry, which is the last word of the node's answer to a local read.
+    fn missing_entry(&mut self) -> Option<EntryId> {
+        self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
+        let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
+        EntryId::read(answer.why_not_ready()?.rsplit(' ').next()?)
     }
 
     fn request(&mut self, request: &Request) -> Option<Answer> {
@@ -194,10 +204,9 @@ pub fn connect(address: &str, limit: Duration) -> Result<(Connection, NodeStatus
     }
 }
 
-/// The nodes that are probably stopped.
-pub fn stopped(nodes: &[PolledNode]) -> Vec<NodeId> {
-    let is_stopped = |node: &&PolledNode| node.status.as_ref().is_err_and(|problem| problem.why.is_stopped());
-    nodes.iter().filter(is_stopped).map(|node| node.node).collect()
+/// Returns each node that has not answered, with the kind of error.
+pub fn failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, Why)> {
+    nodes.iter().filter_map(|node| Some((node.node, node.status.as_ref().err()?.why)))
 }
 
 /// The status of each node that has answered.
@@ -208,6 +217,22 @@ pub fn statuses_of<'a>(polled: impl IntoIterator<Item = &'a PolledNode>) -> impl
 /// The leader, if one of these nodes says that it leads. A deposed leader may say so too: the newest term counts.
 pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
+}
+
+/// Returns the node that knows best which disks are trusted: the leader, or else the node with the newest log.
+pub fn trust_authority<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
+    leader(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(|status| status.last))
+}
+
+/// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
+pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
+    let Some(authority) = trust_authority(statuses) else { return Vec::new() };
+    // A readmitted node counts once its entry is committed, even if it does not know that yet.
+    let has_uncommitted = authority.commit < authority.last.index;
+    let is_ignored = |reason: &str| {
+        reason == Distrust::OtherDisk.name() || reason == Distrust::BeingReadmitted.name() && has_uncommitted
+    };
+    authority.untrusted.iter().flatten().filter(|(_, reason)| is_ignored(reason)).map(|(node, _)| *node).collect()
 }
 
 /// Finds the cluster if the user has not said where it is. The nodes of Compose have names that can be guessed

@@ -41,7 +41,7 @@ impl Runner {
         self.command("start", nodes)
     }
 
-    /// An instruction to `start` or `stop` these nodes, as part of a sentence.
+    /// An instruction to apply a verb such as `start` to these nodes, as part of a sentence.
     pub fn command(self, verb: &str, nodes: &[NodeId]) -> String {
         match self {
             Runner::Compose => {

@@ -65,6 +65,21 @@ fn is_waiting(lab: &Lab, node: usize) -> bool {
     lab.wait_until("a status", || lab.status(node)).has_missing_entry()
 }
 
+#[test]
+fn status_names_the_node_to_start() {
+    let mut lab = Lab::start(3);
+    append_everywhere(&lab, "precious");
+    kill_all(&mut lab);
+    for node in [1, 2] {
+        damage(&lab, node, Damage::CutLastLine);
+        lab.start_node(node);
+    }
+    let expected = "Cannot commit: no node can get a majority, because node_1 and node_2 are missing a committed entry. \
+                    Unless you have just restored a backup, type `start 3`";
+    let status = || played::client(&[&lab.peers()], &["status"]).stdout;
+    lab.wait_until(expected, || played::text(&status()).contains(expected).then_some(()));
+}
+
 /// The `behind` nodes are down while "precious" is committed. Then all stop, and `damaged` loses it. These nodes are a
 /// majority, but they elect no leader until the others are back.
 fn the_entry_survives(lab: &mut Lab, damaged: usize, behind: &[usize], how: Damage) {

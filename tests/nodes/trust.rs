@@ -73,3 +73,19 @@ fn of_two_lost_disks_one_must_come_back() {
     lab.wait_for_trust();
     lab.judge();
 }
+
+#[test]
+#[cfg(unix)] // signals
+fn help_of_append_names_paused_and_untrusted_nodes() {
+    let mut lab = Lab::start_with(3, &TIMERS);
+    lab.wait_for_trust();
+    let append = |lab: &Lab| played::client(&[&lab.peers()], &["--timeout=2", "append", "x"]);
+    [2, 3].into_iter().for_each(|node| lab.pause(node));
+    played::gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
+
+    [2, 3].into_iter().for_each(|node| lab.kill(node));
+    fs::remove_dir_all(lab.data_dir(2)).unwrap();
+    lab.start_node(2);
+    lab.wait_for_lines(1, "node_2 connected with unknown disk", 1);
+    played::gave_up(&append(&lab), &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"]);
+}

@@ -1,0 +1,146 @@
+//! Suggests what to do if the cluster cannot serve a request.
+
+use raft_lab::session::no_answer::Why;
+use raft_lab::text::join_with_and;
+use raft_lab::types::{NodeId, majority};
+use raft_lab::wire::client::NodeStatus;
+
+use crate::net::status::untrusted_nodes;
+use crate::terminal::container::Runner;
+use crate::terminal::options::{Audience, Options};
+
+/// The nodes that have not answered. Any of them may also be running, and disconnected from the network.
+pub struct Unreachable {
+    pub stopped: Vec<NodeId>,
+    /// The nodes that time out, as a paused one does.
+    silent: Vec<NodeId>,
+}
+
+impl Unreachable {
+    pub fn new(failures: impl IntoIterator<Item = (NodeId, Why)>) -> Unreachable {
+        let (mut stopped, mut silent) = (Vec::new(), Vec::new());
+        for (node, why) in failures {
+            stopped.extend(why.is_stopped().then_some(node));
+            silent.extend((why == Why::Silent).then_some(node));
+        }
+        Unreachable { stopped, silent }
+    }
+
+    /// Returns a sentence that says how to resume the silent nodes, if there are any.
+    pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
+        let action = match runner {
+            Runner::Compose => runner.command("unpause", &self.silent),
+            Runner::ClientCluster => "resume each process".to_string(),
+        };
+        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_are(&self.silent)?))
+    }
+
+    /// Returns sentences that say how to bring all these nodes back, if there are any.
+    fn hint(&self, runner: Runner) -> Option<String> {
+        let start =
+            nodes_are(&self.stopped).map(|are| format!("If {are} stopped, {}", runner.start_hint(&self.stopped)));
+        start.into_iter().chain(self.unpause_hint(runner)).reduce(|first, second| format!("{first}. {second}"))
+    }
+
+    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with an
+    /// older copy can do harm (`client/docs/data.md`).
+    pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
+        let may_be_restored = statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
+        match may_be_restored && !self.stopped.is_empty() {
+            true => Some(format!("Unless you have just restored a backup, {}", runner.start_hint(&self.stopped))),
+            false => self.hint(runner),
+        }
+    }
+}
+
+/// `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
+pub fn nodes_are(nodes: &[NodeId]) -> Option<String> {
+    (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
+}
+
+/// Says which nodes cannot take full part in elections or commits because of their data, if there are any.
+pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
+    let nodes = |has_problem: fn(&NodeStatus) -> bool| {
+        statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
+    };
+    let problems = [
+        (untrusted_nodes(statuses), "not trusted"),
+        (nodes(NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
+        (nodes(NodeStatus::has_missing_entry), "missing a committed entry"),
+    ];
+    let clauses = problems.into_iter().filter_map(|(nodes, problem)| Some(format!("{} {problem}", nodes_are(&nodes)?)));
+    clauses.reduce(|first, second| format!("{first}, and {second}"))
+}
+
+/// The `help:` line for a cluster without a working leader. `statuses` are those of the nodes that have answered.
+pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&NodeStatus]) -> String {
+    let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
+    let general = "help: a majority of the nodes must be running and connected";
+    let lacking = majority(size).saturating_sub(size - stopped.len());
+    let start = runner.start_hint(&stopped[..lacking]);
+    match (lacking, runner) {
+        _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
+        _ if let Some(problem) = describe_data_loss(statuses) => {
+            let details = match statuses.iter().any(|status| status.has_missing_entry()) {
+                true => "\"A missing entry\" in client/docs/data.md".to_string(),
+                false => format!("`{}`", runner.client_command("status")),
+            };
+            let hint = unreachable.hint_after_data_loss(runner, statuses).map(|hint| format!(". {hint}"));
+            format!("help: {problem}; see {details}{}", hint.unwrap_or_default())
+        }
+        _ if let Some(hint) = unreachable.hint(runner).filter(|_| !unreachable.silent.is_empty()) => {
+            format!("{general}. {hint}")
+        }
+        (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client_command("heal")),
+        (_, Runner::Compose) if stopped.len() == size => {
+            "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
+        }
+        _ if stopped.len() == size => {
+            "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
+                .into()
+        }
+        _ => format!("help: no majority is reachable. If {} are stopped, {start}", join_with_and(stopped)),
+    }
+}
+
+pub fn status_help(options: &Options) -> String {
+    match options.audience {
+        Audience::Terminal => format!("help: for details, run `{}`", options.runner().client_command("status")),
+        Audience::Http => "help: see GET /admin/cluster".to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_lab::settings::cluster::Cluster;
+
+    use super::*;
+    use crate::terminal::options::DEFAULT_TIMEOUT;
+
+    #[test]
+    fn help_for_silent_containers_suggests_unpause() {
+        let cluster = Cluster::of_size(3).unwrap();
+        let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
+        let unreachable = Unreachable::new([(NodeId(2), Why::Silent), (NodeId(3), Why::NoSuchName)]);
+        let help = majority_help(&options, &unreachable, &[]);
+        assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
+    }
+
+    #[test]
+    fn help_names_enough_nodes_for_a_majority() {
+        let help = |size, stopped: &[u64]| {
+            let cluster = Cluster::of_size(size).unwrap();
+            let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
+            majority_help(&options, &Unreachable::new(stopped.iter().map(|node| (NodeId(*node), Why::Refused))), &[])
+        };
+        assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
+        assert!(
+            help(5, &[1, 2, 4, 5])
+                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2`")
+        );
+        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
+        for stopped in [&[][..], &[3]] {
+            assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
+        }
+    }
+}
