@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use crate::common::{CALM, Lab, TempDir, program};
+use crate::common::{CALM, Lab, PATIENT, TempDir, program};
 
 fn bench(cluster: &str, words: &[&str]) -> Output {
     let client =
@@ -55,7 +55,26 @@ fn without_a_cluster_it_says_so() {
     let output = bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stderr).contains("no request succeeded: no leader"), "{}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", text(&output.stderr));
     for wrong in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
         assert_eq!(bench("127.0.0.1:1", &wrong).status.code(), Some(2), "{wrong:?}");
+    }
+}
+
+#[test]
+fn it_finds_the_leader_through_a_follower_and_past_a_frozen_node() {
+    let lab = Lab::start_with(3, &PATIENT);
+    lab.wait_for_trust();
+    let leader = lab.wait_for_leader();
+    let [frozen, follower] = lab.others(leader)[..] else { panic!() };
+    let output = bench(&lab.peers(), &["--count=10", "--reads=100"]);
+    assert!(text(&output.stdout).ends_with("because no entry was committed\n"), "{output:?}");
+
+    lab.fault(frozen, "pause 60s").unwrap();
+    for nodes in [&[follower][..], &[frozen, follower, leader]] {
+        let addresses: Vec<_> = nodes.iter().map(|node| lab.address(*node).to_string()).collect();
+        let output = bench(&addresses.join(","), &["--timeout=1", "--count=10", "--seconds=4"]);
+        assert!(text(&output.stdout).starts_with("writes         10  "), "{output:?}");
+        assert_eq!(text(&output.stdout).contains(": 10 entries, "), nodes.contains(&leader), "{output:?}");
     }
 }

@@ -1,0 +1,49 @@
+//! Finds the leader on behalf of all clients of a run. If each of them probed every node, the search itself would
+//! overload the cluster.
+
+use std::time::{Duration, Instant};
+
+use raft_lab::session::endpoints::Whom;
+use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::question::Question;
+use raft_lab::types::MAX_NUMBER;
+use raft_lab::wire::client::Request;
+
+use crate::net::leader::ClusterConnection;
+use crate::terminal::options::Options;
+
+/// The result of the last search.
+#[derive(Default)]
+pub struct LeaderSearch {
+    /// When the search ended, and the leader's address or a short error.
+    last: Option<(Instant, Result<String, NoAnswer>)>,
+    /// If the search failed, the error with the state of each node and a `help:` line.
+    pub full_error: Option<String>,
+}
+
+impl LeaderSearch {
+    /// Returns the leader's address. Searches for up to `timeout`, unless a search has ended since `failed_at`.
+    pub fn address(
+        &mut self,
+        options: &Options,
+        timeout: Duration,
+        failed_at: Option<Instant>,
+    ) -> Result<String, NoAnswer> {
+        if let Some((_, result)) = self.last.as_ref().filter(|(ended_at, _)| Some(*ended_at) > failed_at) {
+            return result.clone();
+        }
+        let mut leader = ClusterConnection::new(&Options { timeout, ..options.clone() }, Whom::Leader);
+        leader.is_quiet = true;
+        // Only a leader with a majority answers this empty read, and a follower redirects it.
+        let read = leader.run(&mut Question::page(Request::Log { from: MAX_NUMBER, local: false }));
+        self.full_error = read.err().map(|failure| failure.message().to_string());
+        let mut problems = leader.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
+        let result = match &self.full_error {
+            None => Ok(leader.route.address().unwrap_or_default().to_string()),
+            Some(_) if let Some(crowded) = problems.find(|problem| problem.why == Why::Crowded) => Err(crowded),
+            Some(error) => Err(error.lines().next().unwrap_or_default().into()),
+        };
+        self.last = Some((Instant::now(), result.clone()));
+        result
+    }
+}
