@@ -92,6 +92,11 @@ impl Process {
         self.state == State::Failed
     }
 
+    /// Makes it write its pending lines and exit. [`FeedItem::Exited`] follows.
+    pub fn close_stdin(&mut self) {
+        self.child.stdin = None;
+    }
+
     /// Kills it at once, as `kill -9` does. [`FeedItem::Exited`] follows.
     pub fn kill(&mut self) {
         if self.is_running() {
@@ -100,7 +105,7 @@ impl Process {
         // An error means that it has ended already.
         let _ = self.child.kill();
         // After `crash --for` on Windows, the node runs in another process. That one ends when its input closes.
-        self.child.stdin = None;
+        self.close_stdin();
     }
 
     /// Makes sure that the process has ended, and returns how.

@@ -47,11 +47,12 @@ pub fn spawn<T: Send + 'static>(
     result.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
-/// Exits with code 0 when standard input closes. If the parent process holds the other end of that pipe, the node thus
-/// exits with it, even if the parent is killed.
-pub fn exit_on_stdin_close() -> Result<(), String> {
+/// Runs `before_exit` and exits with code 0 when standard input closes. If the parent process holds the other end of
+/// that pipe, the node thus exits with it, even if the parent is killed.
+pub fn exit_on_stdin_close(before_exit: impl FnOnce() + Send + 'static) -> Result<(), String> {
     let wait_for_eof = || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        before_exit();
         exit(0)
     };
     spawn::<()>("stdin", SMALL_STACK, wait_for_eof).map(drop)

@@ -118,6 +118,23 @@ replace!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
     -1
 });
 
+static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
+
+replace!(fn read(file: i32, bytes: *mut u8, count: usize) -> isize = |real| {
+    IS_READING_STDIN.fetch_or(file == 0, Relaxed);
+    let result = real(file, bytes, count);
+    IS_READING_STDIN.fetch_and(file != 0, Relaxed);
+    result
+});
+
+// Windows: asking whether a pipe is a terminal blocks while another thread reads it.
+replace!(fn isatty(file: i32) -> i32 = |real| {
+    while file == 0 && IS_READING_STDIN.load(Relaxed) && real(file) == 0 && imitates("windows") {
+        thread::sleep(Duration::from_millis(10));
+    }
+    real(file)
+});
+
 // macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
 replace!(fn setsockopt(file: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
     if name == SO_REUSEADDR || !imitates("macos") {
