@@ -12,7 +12,7 @@ use raft_lab::session::exchange::Exchange;
 use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::session::question::{self, Question, string};
 use raft_lab::text::quote;
-use raft_lab::types::{LOG_KEY, NodeId, Role};
+use raft_lab::types::{Index, LOG_KEY, NodeId, Role};
 use raft_lab::wire::client::{Answer, NodeStatus, Request, Seen};
 
 use crate::net::connection::Connection;
@@ -25,7 +25,7 @@ use crate::terminal::output::{Failure, print, report};
 macro_rules! local_read_help {
     () => {
         "  --stale        Read any node's local copy. This works without a majority, but
-                 the copy may be out of date; its age goes to standard error
+                 the copy may be out of date; its lag goes to standard error
   --node N       Read the local copy of node N
 "
     };
@@ -134,10 +134,17 @@ impl PageReader {
         }
     }
 
+    /// Asks the node for its current status.
+    pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
+        match self.run(&mut Question::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end {
+            Answer::Status(status) => Ok(*status),
+            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
+        }
+    }
+
     /// The node, and whether it knows a leader, or as the leader hears from a majority.
     pub fn leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
-        let end = self.run(&mut Question::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end;
-        let Answer::Status(status) = end else { return Err(Failure::Failed(format!("expected a status, got {end}"))) };
+        let status = self.request_status()?;
         let silence = status.heard.filter(|heard| status.leads() && *heard > DEFAULT_ELECTION_TIMEOUT);
         let is_cut_off = silence.is_some_and(|silence| silence > election_timeout(self.source.route.connection()));
         Ok((status.node, status.leader.is_some() && !is_cut_off))
@@ -176,7 +183,8 @@ impl PageReader {
         if let Some(status) = self.source.route.status().filter(|_| should_report)
             && self.noted.is_none_or(|node| node != status.node && !page.items.is_empty())
         {
-            report(format_args!("-- {}\n", describe_copy(status, seen(&page.end, status))));
+            let seen = seen(&page.end, status);
+            report(format_args!("-- {}\n{}", describe_copy(status, seen), describe_lag(status, seen.applied)));
             self.noted = Some(status.node);
         }
         page.into()
@@ -276,4 +284,22 @@ fn describe_copy(status: &NodeStatus, Seen { applied, heard }: Seen) -> String {
         _ => status.role.to_string(),
     };
     format!("{}'s local copy ({role}, term {}): applied through {applied}, {heard}", status.node, status.term)
+}
+
+/// Returns a line about the committed entries after index `applied`, and one about the rest of the node's log. Each is
+/// omitted if there are no such entries.
+fn describe_lag(status: &NodeStatus, applied: Index) -> String {
+    let (commit, last) = (status.leader_commit.max(applied), status.last.index);
+    let entries = |count| format!("{count} {}", if count == 1 { "entry" } else { "entries" });
+    let mut lines = String::new();
+    if commit > applied {
+        lines += &format!("-- it is at least {} behind: index {commit} is committed\n", entries(commit - applied));
+    }
+    if last > commit {
+        lines += &format!(
+            "-- it omits {} of the node's log that may be committed, through index {last}\n",
+            entries(last - commit)
+        );
+    }
+    lines
 }

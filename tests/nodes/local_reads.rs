@@ -64,6 +64,44 @@ fn a_single_survivor_serves_its_snapshot_and_the_entries_after_it() {
     a_single_survivor_serves_its_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
 }
 
+/// The file `committed` is never synced, so a power failure can leave an older version.
+#[test]
+fn survivor_of_a_power_failure_reports_the_entries_that_it_omits() {
+    let (mut lab, log) = with_data(&[]);
+    let file = lab.data_dir(2).join("committed");
+    let old = fs::read_to_string(&file).unwrap();
+    ["one", "two"].iter().for_each(|text| append_everywhere(&lab, text));
+    kill_all(&mut lab);
+    fs::write(file, &old).unwrap();
+    lab.start_node(2);
+    let output = client(&lab, &["log", "--node", "2"]);
+    played::done(&output, &log);
+    let omitted = lab.status(2).unwrap().last.index - old.split('@').next().unwrap().parse::<u64>().unwrap();
+    assert!(played::text(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")), "{output:?}");
+}
+
+#[test]
+fn http_and_status_show_the_lag_that_a_follower_knows() {
+    let mut commit = 1000;
+    let node = played::Played::new(move |line| match line {
+        "status" => played::say(&played::exchanged(played::STATUS_2).replace("commit=7", &format!("commit={commit}"))),
+        "keys local" => {
+            commit += 1000;
+            played::say("end-of-keys applied=5 heard=0.200")
+        }
+        _ => played::Reply::Close,
+    });
+    let status = played::client(&[&node.address], &["status", "--json"]);
+    assert!(played::text(&status.stdout).contains("\"lag\":995,"), "{status:?}");
+    let web = Web::start_at(&node.address, 1, &[]);
+    // The second request reuses the connection to the node.
+    for commit in ["1000", "2000"] {
+        let response = web.get(1, "/keys").expect(200);
+        let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.field(name).unwrap());
+        assert_eq!(headers, [commit, "7"]);
+    }
+}
+
 #[test]
 fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
     let (mut lab, log) = with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);

@@ -260,8 +260,8 @@ fn the_log_of_one_node_is_asked_of_that_node() {
     });
     let output = client(&[&nobody(), &node.address], &["log", "--node", "2", "--from", "3"]);
     done(&output, "3@1 \"b\"\n");
-    let whose =
-        "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n";
+    let whose = "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n\
+         -- it is at least 4 entries behind: index 7 is committed\n";
     assert_eq!(text(&output.stderr), whose);
     let gone = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
     gave_up(&gone, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);

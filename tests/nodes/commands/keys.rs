@@ -157,7 +157,8 @@ fn a_stale_read_is_one_nodes_own_copy_and_says_whose() {
     let places = [nobody.as_str(), &follower.address, &other.address];
     let output = client(&places, &["get", "a", "--stale"]);
     done(&output, "\"old\"\n\"too\"\n");
-    let whose = "-- node_2's local copy (follower of node_1, term 3): applied through 5, has not heard from a leader since it started\n";
+    let whose = "-- node_2's local copy (follower of node_1, term 3): applied through 5, has not heard from a leader since it started\n\
+                 -- it is at least 2 entries behind: index 7 is committed\n";
     assert_eq!(text(&output.stderr), whose);
     assert!(other.heard().iter().all(|line| line == "status"), "one copy is one node's");
     let output = client(&places, &["get", "a", "--node=1"]);
