@@ -15,6 +15,7 @@ use crate::net::thread::start_thread;
 
 /// The shortest time-out of a socket: zero is not allowed.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
+const IPV6_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
 
 pub struct Connection {
     lines: LineReader<Stream>,
@@ -31,23 +32,14 @@ impl Connection {
     pub fn open(address: &str, timeout: Duration) -> Result<Connection, NoAnswer> {
         let timeout = timeout.max(MIN_TIMEOUT);
         let deadline = Instant::now() + timeout;
-        let mut last_error = Why::NoSuchName.into();
-        for address in resolve(address, timeout)? {
-            let left = deadline.saturating_duration_since(Instant::now()).max(MIN_TIMEOUT);
-            match TcpStream::connect_timeout(&address, left) {
-                Ok(socket) => {
-                    let lines = LineReader::new(Stream::new(socket, timeout));
-                    return Ok(Connection {
-                        lines,
-                        write_buf: VecDeque::new(),
-                        partial_len: 0,
-                        request_timeout: timeout,
-                    });
-                }
-                Err(error) => last_error = classify_error(&error),
-            }
-        }
-        Err(last_error)
+        let addresses = resolve(address, timeout)?;
+        let is_ipv6_name = !address.starts_with('[') && addresses.iter().all(SocketAddr::is_ipv6);
+        let socket = connect(addresses, deadline).map_err(|error| match error.why {
+            Why::Refused if is_ipv6_name => NoAnswer { words: format!("{error} ({IPV6_HINT})"), ..error },
+            _ => error,
+        })?;
+        let lines = LineReader::new(Stream::new(socket, timeout));
+        Ok(Connection { lines, write_buf: VecDeque::new(), partial_len: 0, request_timeout: timeout })
     }
 
     /// Sends requests; the answers come in the same order.
@@ -119,6 +111,23 @@ impl Connection {
     }
 }
 
+/// Tries the IPv4 addresses first. By default a node listens only there, and Windows takes 2 s to refuse a connection.
+fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, NoAnswer> {
+    addresses.sort_by_key(SocketAddr::is_ipv6);
+    let mut errors = Vec::new();
+    for address in &addresses {
+        // A remote address may never answer, so it gets only its share of the time.
+        let shares = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
+        let timeout = deadline.saturating_duration_since(Instant::now()) / shares as u32;
+        match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
+            Ok(socket) => return Ok(socket),
+            Err(error) => errors.push(classify_error(&error)),
+        }
+    }
+    // A refusal says the most: the host is reachable, and the node is not running.
+    Err(errors.into_iter().min_by_key(|error| error.why != Why::Refused).unwrap_or(Why::NoSuchName.into()))
+}
+
 fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
     let mut lines = String::new();
     for request in requests {
@@ -156,4 +165,20 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
     // Docker passes the name of a stopped container on to the host's name server, which may not answer.
     let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
     receiver.recv_timeout(timeout).or(Err(NoAnswer { why: Why::NoSuchName, words }))?.or(Err(Why::NoSuchName.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpListener};
+
+    use super::*;
+
+    #[test]
+    fn ipv4_is_tried_first() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let ipv4 = listener.local_addr().unwrap();
+        let ipv6 = SocketAddr::from((Ipv4Addr::LOCALHOST.to_ipv6_mapped(), ipv4.port()));
+        let socket = connect(vec![ipv6, ipv4], Instant::now() + Duration::from_secs(30)).unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), ipv4);
+    }
 }

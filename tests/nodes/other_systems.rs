@@ -126,6 +126,18 @@ fn on_windows_a_stopped_node_is_reported_as_refusing() {
     assert!(offline.contains("refused"), "{offline}");
 }
 
+#[test]
+fn name_with_only_an_ipv6_address_is_reported() {
+    let (system, mut lab) = (System::new("ipv6-only"), Lab::prepare(1, &CALM));
+    let port = lab.address(1).port();
+    let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
+    let mut node = system.apply(started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(1)));
+    node.env("PEERS", format!("1=node.invalid:{port}")).env_remove("LISTEN");
+    lab.start_as(1, node);
+    lab.wait_for_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
+}
+
 /// The client searches for another node after each "not ready", long before a refusal arrives.
 #[test]
 fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {

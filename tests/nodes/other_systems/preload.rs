@@ -135,6 +135,11 @@ replace!(fn isatty(file: i32) -> i32 = |real| {
     real(file)
 });
 
+// A network in which every name has only an IPv6 address.
+replace!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, found: *mut u8) -> i32 = |real| {
+    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, found)
+});
+
 // macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
 replace!(fn setsockopt(file: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
     if name == SO_REUSEADDR || !imitates("macos") {
