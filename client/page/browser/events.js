@@ -78,6 +78,48 @@
   }
 
   /**
+   * The other nodes that timed out before this one was elected, each with a denial because of its log, if it got one.
+   * @param {State} state just before the election
+   * @param {number} winner
+   * @returns {{id: number, timedOut: Line, denial: Line | undefined}[]}
+   */
+  function rivalsOf(state, winner) {
+    const rivals = /** @type {any[]} */ (state.nodes).filter(({ id, timedOut }) => id !== winner && timedOut && !state.student);
+    return rivals.map(({ id, timedOut, denials }) => {
+      const denial = Object.values(denials).find((line) => line.at >= timedOut.at && meaning.reason(line).includes('more up-to-date'));
+      return { id, timedOut, denial };
+    });
+  }
+
+  /**
+   * Why this node has won, or '' if the lines do not tell.
+   * @param {Tape} tape
+   * @param {number} pos of the line in which it becomes the leader
+   * @param {Line[]} votes the lines of its term
+   */
+  function whyElected(tape, pos, votes) {
+    const state = tape.stateAt(pos);
+    const { id, timedOut } = state.nodes[tape.lines[pos].node - 1];
+    const rivals = rivalsOf(state, id);
+    const [behind, earlier] = [rivals.filter(({ denial }) => denial), rivals.filter((one) => one.timedOut.at < timedOut?.at)];
+    if (behind.length) {
+      const did = behind.every((one) => earlier.includes(one)) ? 'timed out earlier' : 'also timed out';
+      return `${entries.ids(behind)} ${did}, but ${behind.length > 1 ? 'their logs were' : 'its log was'} less up-to-date than a voter's (§5.4.1).`;
+    }
+    if (earlier.length) return `${entries.ids(earlier)} timed out earlier, but did not win.`;
+    // With several candidates the timers do not tell why this one has won.
+    if (!timedOut || votes.filter((one) => one.kind === 'voteSelf').length !== 1) return '';
+    if (timedOut.kind === 'fault') return 'A fault fired its election timer.';
+    const old = entries.currentLeader(tape.stateAt(Math.max(0, tape.posOf(timedOut))));
+    if (old) return `It timed out while node_${old.id} was still the leader of term ${old.term}.`;
+    // The random timeouts have decided only if each running node could have timed out, and no other one did.
+    const isExcluded = (/** @type {any} */ node) => node.up && (node.timerOff || node.missing || node.pausedUntil > state.at || !node.heard);
+    if (rivals.length || state.nodes.some(isExcluded)) return '';
+    const [next] = votes.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
+    return next?.timerLeft ? `Its random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.` : '';
+  }
+
+  /**
    * @param {Tape} tape
    * @param {number} pos of the line in which a node becomes the leader
    */
@@ -87,14 +129,7 @@
     // The leader does not wait for further votes. A student's candidate has no line for a vote.
     const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
     const by = voters.length ? ` by ${voters.length + 1} of ${voters[0].size} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
-    const elected = `node_${node} was elected leader of term ${term}${by}.`;
-    const candidates = votes.filter((one) => one.kind === 'voteSelf');
-    // With several candidates the timers do not tell why this one has won.
-    if (candidates.length !== 1) return elected;
-    const old = entries.currentLeader(tape.stateAt(tape.posOf(candidates[0])));
-    if (old) return `${elected} It timed out while node_${old.id} was still the leader of term ${old.term}.`;
-    const [next] = votes.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
-    return next?.timerLeft ? `${elected} Its random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.` : elected;
+    return why.join(`node_${node} was elected leader of term ${term}${by}.`, whyElected(tape, pos, votes));
   }
 
   /** @param {Line} line a START line @param {State} state */
@@ -164,8 +199,8 @@
     // Of several denials, one is enough.
     const isRepeated = reason.includes(first) || ((chosen || event?.line)?.kind === 'denied' && /^[^"]* denied /.test(reason));
     const isLong = reason && first.length + reason.length > ROOM;
-    return why.join(!isRepeated && (isLong ? first.replace(/ (Its random|It timed out|commitIndex is) [^"]*$/, '') : first), reason);
+    return why.join(!isRepeated && (isLong ? first.replace(/^(node_\d (?:was elected|restarted) .*?\.) .*/, '$1') : first), reason);
   }
 
-  Object.assign(Page, { headline, isElected, lastEvent });
+  Object.assign(Page, { headline, isElected, lastEvent, rivalsOf });
 })();

@@ -30,6 +30,8 @@
     return {
       id, known: false, term: 0, role: 'FOLLOWER', since: 0, leader: 0, votes: 0, up: true, downLine: null, downWhy: '', returns: false,
       heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0, votedFor: 0, ...FORGOTTEN, ...HEALED,
+      // The line of its first election timeout since the last election, until it knows a leader again.
+      timedOut: null,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
       // the index of the first entry of its term.
@@ -221,6 +223,7 @@
       node.leader = line.role === 'LEADER' ? node.id : 0;
       if (line.role === 'LEADER') Object.assign(node, { match: {}, opens: end(node) + 1 });
       if (line.role === 'LEADER') state.notice = null;
+      if (line.role === 'LEADER') for (const one of state.nodes) one.timedOut = null;
       if (oldRole === 'LEADER') node.steppedDown = line;
       if (line.role === 'CANDIDATE') node.votedFor = node.id;
       Object.assign(node, { votes: 1, ballots: {}, preVote: oldRole === 'PRE-CAND' });
@@ -302,6 +305,8 @@
     }
   }
 
+  const isTimeout = ({ kind, role, does }) => does === 'timeout' || kind === 'askedAgain' || kind === 'voteSelf' || (kind === 'state' && role === 'PRE-CAND');
+
   // Folds one line into the state, in place.
   function apply(state, line) {
     state.at = line.at;
@@ -324,6 +329,8 @@
     if (ROLE[line.kind]) ROLE[line.kind](state, node, line, oldRole);
     if (node.role === 'LEADER') node.leader = node.id;
     if (node.leader) node.steppedDown = null;
+    if (isTimeout(line)) node.timedOut ||= line;
+    else if (node.leader) node.timedOut = null;
   }
 
   function clone(state) {

@@ -1,7 +1,7 @@
 // The steps of an event (events.js): the few lines that explain it, each with a sentence.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, isElected, meaning, sentences, why } = Page;
+  const { fold, isElected, meaning, rivalsOf, sentences, why } = Page;
   const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
@@ -131,7 +131,11 @@
       const soon = after.filter((one) => one.at - line.at < TOGETHER);
       const beats = tape.head.student ? firstOfEach(soon.filter((one) => one.kind.startsWith('beat'))) : [];
       const timers = lines.filter((one) => meaning.hasTimer(one) && one.term === line.term);
+      /** @type {{timedOut: Line, denial: Line}[]} */
+      const rivals = rivalsOf(tape.stateAt(tape.posOf(line)), line.node);
+      const behind = rivals.flatMap(({ timedOut, denial }) => (denial ? [timedOut, denial] : []));
       return [
+        ...behind.filter((one) => before.includes(one)),
         ...changes(tape, lines), ...(earlier ? failed(lines, earlier.term) : []), asked, ...promises, ...timers, ...votes(lines, line.term),
         last(own, (one) => one.kind === 'received' && !one.pre), line, written, ...copied.filter((one) => one.n <= committed?.n), ...beats,
       ];

@@ -131,6 +131,11 @@ fn a_replay_names_its_last_event_and_has_its_steps() {
             "node_2 receives no heartbeats from node_1 (link cut). node_1 and node_3 denied its pre-vote",
             &["node_2 retried the pre-vote.", "node_3 denied node_2"],
         ),
+        (
+            format!("{led}append 1 a\ndeliver 1->3\ndrop 1->2\ncrash 1\ntimer 2\ndeliver\ntimer 3\ndeliver"),
+            "itself and node_2. node_2 timed out earlier, but its log was less up-to-date than a voter's",
+            &["node_2 timed out", "node_3 denied node_2 its pre-vote: its own log", "node_3 timed out"],
+        ),
         (format!("{split}heal\nrun 3s"), "Split vote in term 2", &split_steps),
         (split.to_string(), "Split vote in term 2: node_2 and node_3", &split_steps),
         (

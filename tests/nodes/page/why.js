@@ -29,8 +29,22 @@ const ever = (node, fits) => past.some((then) => fits(then[node.id]));
 const hasLed = (node, term = '\\d+') => new RegExp(`node_${node.id} t${term} +LEADER +STATE`).test(output);
 const flies = (from, to, form) => messages.some((one) => one.from === from.id && one.to === to.id && form.test(one.text));
 
-// What the current sentence has named so far: entries with this index and text, a candidate, a node.
-let entry, candidate, subject;
+// What the current sentence has named so far: entries with this index and text, a candidate, a node, an election.
+let entry, candidate, subject, election;
+
+// Reads an election from the log output. `lines`: those since the previous election. `rivals`: the other nodes that
+// have timed out in them, and heard no leader since. `earlier`: those that did so before the winner.
+function electionOf(winner, term) {
+  const end = output.search(new RegExp(`node_${winner.id} t${term} +LEADER +STATE`));
+  const lines = output.slice(0, end).split(/LEADER +STATE/).at(-1).split('\n');
+  const timeout = ({ id }) => {
+    const own = lines.map((line) => (line.startsWith(`node_${id}`, 13) ? line : ''));
+    const heard = own.findLastIndex((line) => line.includes(' from leader '));
+    return own.findIndex((line, n) => n > heard && /-> (pre-)?candidate|asked again|VOTE +voted for/.test(line));
+  };
+  const rivals = all().filter((one) => one !== winner && timeout(one) >= 0);
+  return end >= 0 && { lines, rivals, earlier: rivals.filter((one) => timeout(one) < timeout(winner)) };
+}
 
 // Checks a list like `node_1 and node_2 (down), node_3`. `senders`: the nodes at the other end of the link.
 function explains(list, expected, senders, inbound) {
@@ -132,8 +146,12 @@ const CLAIMS = [
   ['The ring is its election timeout: random in 6–10 s, and reset by each heartbeat\\.', () => true],
 
   // The last event
-  [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => hasLed(node(name), term) && +count === majority() && +size === all().length
+  [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => (election = electionOf(node(name), term)) && +count === majority() && +size === all().length
     && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
+  [`Its random election timeout expired first; ${N} had 1\\.0 s left\\.`, () => election.rivals.length === 0],
+  [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
+  [`${LIST} (timed out earlier|also timed out), but (?:its log was|their logs were) less up-to-date than a voter's \\(§5\\.4\\.1\\)\\.`, (list, did) => named(list)
+    .every((one) => election[did.endsWith('earlier') ? 'earlier' : 'rivals'].includes(one) && election.lines.some((line) => line.includes(`denied to node_${one.id}: its log ends`)))],
   [`It timed out while ${N} was still the leader of term (\\d+)\\.`, (name, term) => hasLed(node(name), term)],
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): it is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), voted for itself, and sent RequestVote\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
@@ -192,6 +210,8 @@ globalThis.checkStory = async ({ story, states }) => {
   const { tape, view, story: page } = Page.run;
   const commands = story.split('\n');
   await page.play.next(() => page.play.change(commands, true));
+  // Only real nodes log the time left on their timers. Without it, the page never says whose timeout expired first.
+  for (const line of tape.lines) if (line.kind === 'term') line.timerLeft = 1000;
   [past, cuts, committed] = [[], new Set(), new Set()];
   for (let step = 1; step <= commands.length; step++) {
     nodes = Object.assign([null, ...states[step - 1].map((one, n) => ({ ...one, id: n + 1 }))], { preVote: commands[0].endsWith('on') });
