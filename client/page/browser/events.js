@@ -180,6 +180,21 @@
   }
 
   /**
+   * If this line stops or pauses a node, names the other nodes that do not run either; else returns ''.
+   * @param {Line} line
+   * @param {State} state
+   */
+  function alsoAbsent(line, state) {
+    const own = state.nodes[(isPause(line) ? line.node : stopped(line)) - 1];
+    const condition = (/** @type {any} */ node) => (!node.up ? fold.absence(node) : node.pausedUntil > state.at && 'paused');
+    const others = /** @type {any[]} */ (state.nodes).filter((node) => own && node !== own && condition(node));
+    return [...new Set(others.map(condition))].map((word) => {
+      const nodes = others.filter((node) => condition(node) === word);
+      return `${entries.ids(nodes)} ${nodes.length > 1 ? 'are' : 'is'} ${word === condition(own) ? 'also ' : ''}${word}.`;
+    }).join(' ');
+  }
+
+  /**
    * The sentence on top of the page. A reason why the cluster cannot commit replaces the last event, unless that is a
    * crash, a restart or a rejected request. Any other reason follows the event.
    * @param {State} state
@@ -199,7 +214,8 @@
     // Of several denials, one is enough.
     const isRepeated = reason.includes(first) || ((chosen || event?.line)?.kind === 'denied' && /^[^"]* denied /.test(reason));
     const isLong = reason && first.length + reason.length > ROOM;
-    return why.join(!isRepeated && (isLong ? first.replace(/^(node_\d (?:was elected|restarted) .*?\.) .*/, '$1') : first), reason);
+    const others = first && !reason.startsWith('No node is ') && alsoAbsent(chosen && sentences.ofLine(chosen, state) ? chosen : event?.line, state);
+    return why.join(!isRepeated && (isLong ? first.replace(/^(node_\d (?:was elected|restarted) .*?\.) .*/, '$1') : first), others, reason);
   }
 
   Object.assign(Page, { headline, isElected, lastEvent, rivalsOf });

@@ -192,7 +192,7 @@
       return [
         ...changes(tape, [line]), ...lost,
         wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The followers receive no more heartbeats, so their election timeouts will expire.' },
-        { line: end, words: why.blocker(state) || `${why.status(state)} The other nodes are still a majority.` },
+        { line: end, words: why.blocker(state) || `${why.status(state)} The running nodes are still a majority.` },
       ];
     },
 

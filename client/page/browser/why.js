@@ -122,7 +122,7 @@
     const [paused, waiting] = [up.filter(({ timerOff }) => timerOff), up.filter(({ missing }) => missing)];
     return join(
       stepDown, old ? `node_${old.id} still acts as the leader of term ${old.term}, but too many nodes are in a later term.` : 'There is no leader.',
-      waiting.length ? `${ids(waiting)} lost the committed entry ${waiting[0].missing}, and cannot start an election without it.`
+      waiting.length ? `${ids(waiting)} ${waiting.length > 1 ? 'each lost a committed entry' : `lost the committed entry ${waiting[0].missing}`}, and cannot start an election without it.`
         : paused.length ? `Timers are paused on ${ids(paused)}.` : 'A follower starts an election when its election timeout expires.',
     );
   }
@@ -192,13 +192,14 @@
   }
 
   /**
-   * A pre-candidate that is cut off from a working leader. It retries often, so this names no single denial.
+   * The pre-candidates that are cut off from a working leader. They retry often, so this names no single denial.
    * @param {State} state
    */
   function cutOffPreCandidate(state) {
     const lead = currentLeader(state);
-    const node = upNodes(state).find((one) => isPre(one) && noHeartbeats(state, one, lead));
+    const [node, ...others] = upNodes(state).filter((one) => isPre(one) && noHeartbeats(state, one, lead));
     if (!node) return '';
+    if (others.length) return `${ids([node, ...others])} receive no heartbeats from node_${lead.id} (links cut), and ask for pre-votes.`;
     const voters = Object.values(node.denials).filter((line) => sentences.citesLeader(line) && line.term === lead.term).map((line) => line.node);
     return join(noHeartbeats(state, node, lead), voters.length ? `${sentences.names(voters)} denied its pre-vote, because the leader was still active.` : 'It has timed out, and asks for pre-votes.');
   }

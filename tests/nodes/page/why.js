@@ -21,6 +21,7 @@ const votes = (node) => Object.values(node.ballots).filter(Boolean).length;
 const leads = (node, term = node.term) => node.up && node.role === 'leader' && node.term === +term;
 const leader = () => up().find((node) => leads(node) && all().filter(({ term }) => term <= node.term).length >= majority()
   && !up().some((other) => leads(other) && other.term > node.term));
+const cutOffPreCandidates = () => up().filter((node) => node.role === 'pre-candidate' && isCut(leader(), node));
 const key = ({ i, t }) => `${i}@${t}`;
 const holds = (node, entry) => (entry.i <= node.base.i ? committed.has(key(entry)) : node.log.some((own) => key(own) === key(entry)));
 const holders = (entry) => all().filter((node) => holds(node, entry));
@@ -106,7 +107,8 @@ const CLAIMS = [
   [`${DENIED}it had heard from the leader, ${N}, [\\d.]+ m?s before\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
   [`${DENIED}it was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],
   [`${N} receives no heartbeats from ${N} \\((down|link cut)\\)\\.`, (name, lead, why) => (candidate = node(name)).up && hasLed(node(lead)) && (why === 'down' ? !node(lead).up : isCut(node(lead), candidate))],
-  ['It has timed out, and asks for pre-votes\\.', () => candidate.role === 'pre-candidate'],
+  ['It has timed out, and asks for pre-votes\\.', () => same([candidate], cutOffPreCandidates())],
+  [`${LIST} receive no heartbeats from ${N} \\(links cut\\), and ask for pre-votes\\.`, (list, lead) => node(lead) === leader() && same(named(list), cutOffPreCandidates())],
   [`${LIST} denied its pre-vote, because the leader was still active\\.`, (list) => candidate.role === 'pre-candidate'
     && named(list).every(({ id }) => new RegExp(`node_${id} t${leader().term} .*denied to node_${candidate.id}: .*(leads|was heard)`).test(output))],
   [`With these logs, only ${LIST} can win an election\\.`, (list) => !named(list).includes(candidate) && mayGet(candidate, (voter) => !isBehind(candidate, voter)) < majority()
@@ -156,6 +158,7 @@ const CLAIMS = [
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): it is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), voted for itself, and sent RequestVote\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
+  [`${LIST} (?:is|are) also down\\.`, (list) => named(list).every((one) => !one.up)],
   [`${N} (?:re)?started( with its log)?\\.`, (name, log) => (subject = node(name)).up && (!log || last(subject).i > 0)],
   ['commitIndex is volatile: the node (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > past.findLast((then) => !then[subject.id].up)[subject.id].base.i],
   [`${N} did not store (".*?"): it was not the leader, and (?:redirected the client to ${N}|knew of none)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
@@ -191,6 +194,7 @@ function falsePart(sentence) {
 
 // A reason must be given whenever there is one.
 function missingPart(sentence) {
+  if (sentence.includes(' stopped.') && up().length && all().some((one) => !one.up && !named(sentence).includes(one))) return 'it does not name each stopped node';
   if (up().length < majority()) return /Only \d of|No node is up/.test(sentence) ? '' : 'it does not say that a majority is down';
   if (!leader()) return /no leader|candidate|denied|reach a majority|later term/.test(sentence) ? '' : 'it does not say why there is no leader';
   const waits = leader().log.some((one) => !committed.has(key(one)));

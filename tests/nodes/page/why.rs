@@ -12,7 +12,7 @@ const STORIES: u64 = 75;
 const COMMANDS: usize = 40;
 
 /// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
-const OPENINGS: [&str; 15] = [
+const OPENINGS: [&str; 16] = [
     "lab 3 pre-vote=on",
     "lab 3 pre-vote=off",
     "lab 4 pre-vote=on",
@@ -33,6 +33,7 @@ const OPENINGS: [&str; 15] = [
     "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nappend 2 \"x\"\ndeliver",
     "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->2\nrun 12s",
     "lab 3 pre-vote=on\ntimer 1\ndeliver 1->2\ndeliver 2->1\ncrash 2 3",
+    "lab 5 pre-vote=on\ntimer 1\ndeliver\ncut *->4 4->* *->5 5->*\nrun 12s",
 ];
 
 /// Returns a random command, which may be impossible at this point of the story.
