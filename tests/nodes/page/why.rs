@@ -184,6 +184,13 @@ fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
         browser.wait(&says("stopped."));
         browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
     }
+    // The whole circle of a node takes a click, also if it has no fill.
+    browser.wait(
+        "[...document.querySelectorAll('.node .disc')].every(disc => {
+             const { x, y, width, height } = disc.getBoundingClientRect();
+             return document.elementsFromPoint(x + width / 5, y + height / 2).includes(disc);
+         })",
+    );
     assert_eq!(browser.value(&format!("{node}.value")), "4");
     click(&browser, "Time out node_4");
     // At the end of a story, the play button is Run.
