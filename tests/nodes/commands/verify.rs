@@ -9,6 +9,7 @@ use crate::common::marked::marked;
 use crate::common::{TempDir, clean_command, program};
 use raft_lab::types::EntryId;
 use raft_lab::types::sum::{Content, chain};
+use raft_lab::verify::logs::LogReader;
 
 const SETTINGS: &str = "election timeout 6-10 s, heartbeat every 2 s";
 
@@ -316,4 +317,26 @@ fn several_runs() {
     let wrong = story()
         .replace("node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"", "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 6\"");
     reports(&(marked(&wrong) + &later), 1, &["\n-: FAIL: of 2 runs 1 pass, 1 fail, 0 are incomplete\n"]);
+}
+
+/// `client watch > run.log` may start and end at any line.
+#[test]
+fn a_part_of_a_run_is_one_run() {
+    let count_runs = |files: &[&str]| {
+        let mut reader = LogReader::new();
+        files.iter().for_each(|text| reader.read("run.log", text.as_bytes()).unwrap());
+        reader.finish().split().len()
+    };
+    let other = marked(&story());
+    for log in [include_str!("../logs/lab.log"), include_str!("../logs/five-nodes.log")] {
+        let lines: Vec<&str> = log.split_inclusive('\n').collect();
+        for length in [20, 50, 120] {
+            for part in lines.windows(length).step_by(3).map(<[&str]>::concat) {
+                assert_eq!(count_runs(&[&part]), 1, "{part}");
+            }
+        }
+        for late in [lines[40..].concat(), lines[30..45].concat()] {
+            assert_eq!([count_runs(&[&other, &late]), count_runs(&[&late, &other])], [2, 2], "{late}");
+        }
+    }
 }

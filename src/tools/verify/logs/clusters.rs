@@ -4,9 +4,9 @@
 //! A disk is a node's data directory, which has a random ID. A process logs its own disk ID in its START line, and a
 //! peer's disk ID in a PEER line. A mark is the checksum tag at the end of a line.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::processes::ProcessLines;
+use super::processes::{MIN_LINES_WITHOUT_START, ProcessLines};
 use crate::event::{Event, Fact};
 use crate::types::{DiskId, NodeId};
 
@@ -14,9 +14,8 @@ use crate::types::{DiskId, NodeId};
 pub struct Belongs {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The run in which the process is reported. Normally each cluster is one run, and this equals `cluster`. A cluster
-    /// whose processes all have marks but never connected to a peer joins the previous run, or the first run if none
-    /// precedes it.
+    /// The run in which the process is reported. Normally each cluster is one run, and this equals `cluster`. See
+    /// [`runs`] for the exceptions.
     pub run: usize,
 }
 
@@ -81,26 +80,90 @@ impl Clusters {
 pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
     let mut tracker = Clusters::default();
     processes.iter().for_each(|_| _ = tracker.add_process());
-    let mut has_peer = vec![false; processes.len()];
     for (i, process) in processes.iter().enumerate() {
         // Use only the lines that a valid mark has verified.
         for line in process.lines.iter().filter(|line| line.is_sure) {
-            has_peer[i] |= matches!(line.event.fact, Fact::Peer { disk: Some(_), .. });
             tracker.observe(i, &line.event);
         }
     }
     group_unmarked(processes, &mut tracker.sets);
     let clusters: Vec<usize> = (0..processes.len()).map(|i| tracker.cluster_of(i)).collect();
-    let mut forms_run: HashMap<usize, bool> = HashMap::new();
-    (0..processes.len())
-        .for_each(|i| *forms_run.entry(clusters[i]).or_default() |= has_peer[i] || !processes[i].is_marked);
-    let is_run = |cluster: &usize| forms_run[cluster];
-    let mut run = clusters.iter().copied().find(is_run).unwrap_or(0);
-    let membership = |cluster: &usize| {
-        run = if is_run(cluster) { *cluster } else { run };
-        Belongs { cluster: *cluster, run }
-    };
-    clusters.iter().map(membership).collect()
+    runs(processes, &clusters).into_iter().zip(clusters).map(|(run, cluster)| Belongs { cluster, run }).collect()
+}
+
+/// What tells the lines of one run from those of another, with which they share no disk.
+#[derive(Clone, Default)]
+struct Evidence {
+    /// The nodes whose disk is named.
+    disks: BTreeSet<NodeId>,
+    /// The nodes with a process whose START line is missing. Output that starts late has one such process per node.
+    late: BTreeSet<NodeId>,
+    has_peer: bool,
+    /// Whether lines lack valid marks, other than because their process has too few lines to verify them.
+    is_unmarked: bool,
+}
+
+impl Evidence {
+    fn observe(&mut self, process: &ProcessLines) {
+        let is_late = !process.lines.first().is_some_and(|line| matches!(line.event.fact, Fact::Start { .. }));
+        self.late.extend(is_late.then_some(process.node));
+        self.is_unmarked |= !process.is_marked && (!is_late || process.lines.len() >= MIN_LINES_WITHOUT_START);
+        self.disks.extend(process.disk().map(|_| process.node));
+        for line in process.lines.iter().filter(|line| line.is_sure) {
+            if let Fact::Peer { peer, disk: Some(_), .. } = line.event.fact {
+                self.disks.insert(peer);
+                self.has_peer = true;
+            }
+        }
+    }
+
+    /// Returns whether both can be parts of one run whose first lines, which would link them, are missing.
+    fn can_share_run(&self, other: &Evidence) -> bool {
+        let starts_late = !self.late.is_empty() || !other.late.is_empty();
+        let is_consistent = self.disks.is_disjoint(&other.disks) && self.late.is_disjoint(&other.late);
+        starts_late && is_consistent && !self.is_unmarked && !other.is_unmarked
+    }
+}
+
+/// Returns the run of each process. A cluster begins a run only if it has connected to a peer or lacks marks, and
+/// cannot be a part of the previous run. Any other process joins the previous run of its file, or else the first.
+fn runs(processes: &[ProcessLines], clusters: &[usize]) -> Vec<usize> {
+    let mut evidence = vec![Evidence::default(); processes.len()];
+    processes.iter().zip(clusters).for_each(|(process, cluster)| evidence[*cluster].observe(process));
+    let place = |process: &ProcessLines| process.lines.iter().map(|line| line.place).min();
+    let mut order: Vec<_> = processes.iter().zip(0..).filter_map(|(process, i)| Some((place(process)?, i))).collect();
+    order.sort();
+
+    let mut run_of_cluster: Vec<Option<usize>> = vec![None; processes.len()];
+    let mut previous: Option<(usize, Evidence)> = None;
+    for cluster in order.iter().map(|(_, i): &(_, usize)| clusters[*i]) {
+        let own = &evidence[cluster];
+        if run_of_cluster[cluster].is_none() && (own.has_peer || own.is_unmarked) {
+            previous.take_if(|(_, all)| !all.can_share_run(own));
+            let (run, all) = previous.get_or_insert_with(|| (cluster, own.clone()));
+            all.disks.extend(&own.disks);
+            all.late.extend(&own.late);
+            run_of_cluster[cluster] = Some(*run);
+        }
+    }
+
+    let first_run = |part: &[(_, usize)]| part.iter().find_map(|(_, i)| run_of_cluster[clusters[*i]]);
+    let mut run = first_run(&order).unwrap_or(0);
+    let mut runs = vec![run; processes.len()];
+    for file in order.chunk_by(|(a, _), (b, _)| a.file == b.file) {
+        // A file without such a cluster is a run if several nodes start late in it, and are in other files too.
+        let (first_place, first) = file[0];
+        let is_elsewhere =
+            |node: &&NodeId| order.iter().any(|(at, i)| at.file != first_place.file && processes[*i].node == **node);
+        let mut own = Evidence::default();
+        file.iter().for_each(|(_, i)| own.observe(&processes[*i]));
+        run = first_run(file).unwrap_or(if own.late.iter().filter(is_elsewhere).count() > 1 { first } else { run });
+        for (_, i) in file {
+            run = run_of_cluster[clusters[*i]].unwrap_or(run);
+            runs[*i] = run;
+        }
+    }
+    runs
 }
 
 /// Groups the processes of older releases, which logged neither marks nor disk IDs. A node's n-th new disk is assumed

@@ -25,8 +25,8 @@ pub struct LogLine {
     pub is_first: bool,
     /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The cluster under which the report lists the line. Equals `cluster`, unless the node never connected to a peer.
-    /// Such a node is checked as a cluster of its own.
+    /// The cluster under which the report lists the line. Equals `cluster`, unless no line links the node to the
+    /// others. Such a node is checked as a cluster of its own.
     pub run: usize,
 }
 
