@@ -15,6 +15,9 @@ use crate::terminal::output::Failure;
 /// An upper bound on a line of `client log`: an entry's id, and a string in which each byte is escaped like `\u{1f}`.
 const MAX_QUOTED_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 
+/// The end of the error for an invalid line.
+pub const REST_NOT_APPENDED: &str = "; this line and the following ones were not appended";
+
 /// The changes to make, in order. An invalid line is an error, and ends the input.
 pub type Input = Receiver<Result<Change, String>>;
 
@@ -67,9 +70,9 @@ pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Op
         let mut input = in_utf8(input);
         for number in 1_u64.. {
             let Some(line) = read_line(&mut input, number, max_line_bytes).transpose() else { return };
-            let line = line.and_then(|line| format.parse(line, max_bytes)).map_err(|reason| {
-                format!("standard input, line {number}: {reason}; this line and the following ones were not appended")
-            });
+            let line = line
+                .and_then(|line| format.parse(line, max_bytes))
+                .map_err(|reason| format!("standard input, line {number}: {reason}{REST_NOT_APPENDED}"));
             let is_error = line.is_err();
             if sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
                 return;

@@ -14,7 +14,7 @@ use raft_lab::text::{quote, shorten};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use super::input::Input;
+use super::input::{Input, REST_NOT_APPENDED};
 use crate::net::leader::ClusterConnection;
 use crate::net::writer::{Resume, Writer};
 use crate::terminal::output::{Failure, report};
@@ -35,7 +35,7 @@ pub struct ResumeCheck {
 /// The result of comparing consecutive lines with their entries.
 enum Comparison {
     Equal,
-    /// Later writes have removed the information that the comparison needs.
+    /// Later entries may have removed the information that the comparison needs.
     Unknown,
     /// The line at this offset is the first that differs. The text says what the cluster has instead.
     Different(usize, String),
@@ -54,13 +54,14 @@ impl ResumeCheck {
         let mut from = token.first_index();
         for line in 1..=appended {
             let ended = || format!("the input ends before line {line}, but the session has reached line {appended}");
-            let change = input.recv().map_err(|_| other_input(&ended()))?.map_err(Failure::Failed)?;
+            let change = input.recv().map_err(|_| other_input(&ended()))?;
+            let change = change.map_err(|error| other_input(error.trim_end_matches(REST_NOT_APPENDED)))?;
             if line > skipped {
                 writer.push(change);
             } else if check.key.is_none() {
                 // The ids of these entries are unknown, but the log must have their strings in this order.
                 let Some(id) = check.find_in_log(from, text(&change))? else {
-                    return Err(other_input(&difference(line, &change, "the session did not append that to the log")));
+                    return Err(other_input(&difference(line, &change, "the log does not have that at this point")));
                 };
                 from = id.index + 1;
             }
@@ -80,20 +81,29 @@ impl ResumeCheck {
         while result.is_ok() && writer.pending() > 0 {
             result = writer.advance(&mut answered);
         }
-        let unconfirmed = |why: &str| Failure::Failed(format!("lines {first} to {last} may be committed: {why}"));
-        match self.compare(&answered).map_err(|failure| unconfirmed(failure.message()))? {
+        let unconfirmed = |why: &str| {
+            result
+                .as_ref()
+                .err()
+                .into_iter()
+                .for_each(|failure| report(format_args!("client: {}\n", failure.message())));
+            Failure::Failed(format!("--resume: the input was sent through line {last}, but {why}"))
+        };
+        let unreadable =
+            |why: Failure| unconfirmed(&format!("the entry of line {first} cannot be read: {}", why.message()));
+        match self.compare(&answered).map_err(unreadable)? {
             Comparison::Different(offset, found) => {
                 let why = difference(first + offset as u64, &answered[offset].change, &found);
                 return Err(match self.is_replaying() {
                     true => other_input(&why),
-                    false => {
-                        unconfirmed(&format!("{why}\nhelp: check whether the interrupted command is still running"))
-                    }
+                    false => unconfirmed(&format!(
+                        "it differs: {why}\nhelp: check whether the interrupted command is still running"
+                    )),
                 });
             }
             Comparison::Unknown if !std::mem::replace(&mut self.has_warned, true) => report(
-                "client: because of other writes, some lines cannot be compared with their entries; their ok assumes \
-                 the same input and --key\n",
+                "client: some lines cannot be compared with their entries, because the data may have changed since; \
+                 their ok assumes the same input and --key\n",
             ),
             Comparison::Unknown | Comparison::Equal => {}
         }
@@ -116,7 +126,9 @@ impl ResumeCheck {
         for (offset, (id, text)) in lines.iter().enumerate() {
             match self.next_in_log(id.index)?.filter(|(found, _)| found == id) {
                 Some((_, stored)) if *stored == **text => {}
-                Some((_, stored)) => return Ok(other_text(offset, *id, &stored)),
+                Some((_, stored)) => {
+                    return Ok(Comparison::Different(offset, format!("entry {id} has {}", shorten(&stored))));
+                }
                 None => return Ok(Comparison::Different(offset, format!("entry {id} did not append to the log"))),
             }
         }
@@ -146,18 +158,7 @@ impl ResumeCheck {
             }
             values.extend(page.items.iter().filter_map(string).cloned());
         }
-        let mut result = Comparison::Equal;
-        for (offset, (id, text)) in lines.iter().enumerate().rev() {
-            // Any other entry between this line and the last one may have changed the list.
-            let is_contiguous = id.index + (lines.len() - 1 - offset) as u64 == last.index;
-            match values.pop() {
-                Some(stored) if *stored == **text => {}
-                Some(stored) if is_contiguous => result = other_text(offset, *id, &stored),
-                _ if matches!(result, Comparison::Equal) => return Ok(Comparison::Unknown),
-                _ => break,
-            }
-        }
-        Ok(result)
+        Ok(compare_with_values(lines, &values, total == self.checked + lines.len() as u64))
     }
 
     /// Returns the first entry at or after index `from` that has this string.
@@ -187,16 +188,30 @@ impl ResumeCheck {
     }
 }
 
+/// Compares `lines` with the last `values` of a list whose last change is the last line. `has_length_of_input` says that
+/// the list has exactly one value for each line of the input so far.
+fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], has_length_of_input: bool) -> Comparison {
+    let stored = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
+    let is_equal = |offset: &usize| stored(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
+    // An unknown entry between two lines may have changed the list, so the lines before it prove nothing. The exception
+    // is a list of the right length that still has one of those lines in its place.
+    let intact = (0..lines.len()).find(is_equal).filter(|_| has_length_of_input).unwrap_or(lines.len() - 1);
+    let start = (1..=intact).rfind(|offset| lines[offset - 1].0.index + 1 != lines[*offset].0.index).unwrap_or(0);
+    match (start..lines.len()).find(|offset| !is_equal(offset)) {
+        Some(offset) if let Some(stored) = stored(offset) => {
+            Comparison::Different(offset, format!("the list has {}", shorten(stored)))
+        }
+        _ if (0..lines.len()).all(|offset| is_equal(&offset)) => Comparison::Equal,
+        _ => Comparison::Unknown,
+    }
+}
+
 /// Returns the string of a change that was made from one line of input.
 fn text(change: &Change) -> &str {
     match change {
         Change::Append(text) => text,
         Change::Write(write) => write.values.first().map_or("", |text| text),
     }
-}
-
-fn other_text(offset: usize, id: EntryId, stored: &str) -> Comparison {
-    Comparison::Different(offset, format!("entry {id} has {}", shorten(stored)))
 }
 
 fn difference(line: u64, change: &Change, found: &str) -> String {

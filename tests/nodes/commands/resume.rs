@@ -61,6 +61,17 @@ fn different_input_is_rejected() {
 }
 
 #[test]
+fn entries_of_an_earlier_resume_do_not_hide_a_difference_in_a_list() {
+    let (lab, key) = (Lab::start(1), ["--key", "a"]);
+    let session = append(&lab, &key, &rows(2));
+    assert!(resume(&lab, &session, &key, &rows(4)).status.success());
+    for line in 1..=4 {
+        let input = rows(5).replace(&format!("row {line}"), "edited");
+        assert_rejected(&lab, &session, &key, &input, &format!("line {line} is \"edited\""));
+    }
+}
+
+#[test]
 fn different_key_is_rejected() {
     let lab = Lab::start(1);
     let [_, to_log, to_a] = [&["--key", "older"][..], &[], &["--key", "a"]].map(|key| append(&lab, key, &rows(2)));
