@@ -41,7 +41,8 @@ impl LeaderSearch {
         let result = match &self.full_error {
             None => Ok(leader.route.address().unwrap_or_default().to_string()),
             Some(_) if let Some(crowded) = problems.find(|problem| problem.why == Why::Crowded) => Err(crowded),
-            Some(error) => Err(error.lines().next().unwrap_or_default().into()),
+            // Omit the duration and the details, so that equal errors share one count.
+            Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };
         self.last = Some((Instant::now(), result.clone()));
         result

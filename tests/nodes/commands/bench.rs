@@ -73,7 +73,7 @@ fn it_finds_the_leader_through_a_follower_and_past_a_frozen_node() {
     lab.fault(frozen, "pause 60s").unwrap();
     for nodes in [&[follower][..], &[frozen, follower, leader]] {
         let addresses: Vec<_> = nodes.iter().map(|node| lab.address(*node).to_string()).collect();
-        let output = bench(&addresses.join(","), &["--timeout=1", "--count=10", "--seconds=4"]);
+        let output = bench(&addresses.join(","), &["--count=10", "--seconds=4"]);
         assert!(text(&output.stdout).starts_with("writes         10  "), "{output:?}");
         assert_eq!(text(&output.stdout).contains(": 10 entries, "), nodes.contains(&leader), "{output:?}");
     }
