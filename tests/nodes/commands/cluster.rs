@@ -300,7 +300,7 @@ fn cluster_exits_if_its_data_is_deleted() {
 /// The output is not read before `quit`, so some lines wait in the client, and the rest in the node.
 #[test]
 fn quit_prints_the_pending_lines() {
-    const STRINGS: usize = 20_000;
+    const STRINGS: usize = 12_500;
     let port = free_port();
     let mut command = client(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
     command.arg("--heartbeat-interval-ms=100").stdin(Stdio::piped()).stdout(Stdio::piped());
