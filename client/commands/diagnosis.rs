@@ -20,7 +20,7 @@ pub enum Others {
 }
 
 /// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help. `hint`
-/// says how to bring back the nodes that have not answered.
+/// says how to make more nodes reachable.
 ///
 /// Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
 pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others, hint: Option<&str>) -> Option<String> {
@@ -245,6 +245,7 @@ mod tests {
             ("1 leader 4 1 2 2@1 node_2:other-disk | 2 follower 0 - 1", untrusted),
             ("1 pre-candidate 4 - 2 2@1 node_2:other-disk | 2 follower 0 - 1", untrusted),
             ("1 pre-candidate 4 - 2 2@1 node_2:being-readmitted | 2 follower 0 - 1", untrusted),
+            ("1 pre-candidate 4 - 2 2@1 node_2:other-disk | 2 follower 0 - 1 | 3 pre-candidate 4 - - 3@1", untrusted),
             ("1 pre-candidate 4 - 2 4@1 | 2 follower 4 - 1 2@1 node_2:missing-entry", missing),
             (
                 "1 follower 4 - 23 2@1 node_2:other-disk,node_3:other-disk | 2 follower 0 - 13 | 3 follower 0 - 12",

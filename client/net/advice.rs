@@ -30,7 +30,7 @@ impl Unreachable {
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
             Runner::Compose => runner.command("unpause", &self.silent),
-            Runner::ClientCluster => "resume each process".to_string(),
+            Runner::ClientCluster => "use `kill -CONT`".to_string(),
         };
         Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_are(&self.silent)?))
     }
@@ -39,7 +39,7 @@ impl Unreachable {
     fn hint(&self, runner: Runner) -> Option<String> {
         let start =
             nodes_are(&self.stopped).map(|are| format!("If {are} stopped, {}", runner.start_hint(&self.stopped)));
-        start.into_iter().chain(self.unpause_hint(runner)).reduce(|first, second| format!("{first}. {second}"))
+        join_sentences([start, self.unpause_hint(runner)])
     }
 
     /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with an
@@ -53,8 +53,16 @@ impl Unreachable {
     }
 }
 
+pub fn heal_hint(runner: Runner) -> String {
+    format!("To remove all faults, run `{}`", runner.client_command("heal"))
+}
+
+pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<String> {
+    sentences.into_iter().flatten().reduce(|first, second| format!("{first}. {second}"))
+}
+
 /// `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
-pub fn nodes_are(nodes: &[NodeId]) -> Option<String> {
+fn nodes_are(nodes: &[NodeId]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
 }
 
@@ -78,6 +86,10 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
     let general = "help: a majority of the nodes must be running and connected";
     let lacking = majority(size).saturating_sub(size - stopped.len());
     let start = runner.start_hint(&stopped[..lacking]);
+    // Removing faults can help only if a majority answers, and has its data.
+    let damaged = untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
+    let heal = (stopped.len() + unreachable.silent.len() + damaged + majority(size) <= size).then(|| heal_hint(runner));
+    let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal]).unwrap_or_default();
     match (lacking, runner) {
         _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
         _ if let Some(problem) = describe_data_loss(statuses) => {
@@ -85,13 +97,10 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
                 true => "\"A missing entry\" in client/docs/data.md".to_string(),
                 false => format!("`{}`", runner.client_command("status")),
             };
-            let hint = unreachable.hint_after_data_loss(runner, statuses).map(|hint| format!(". {hint}"));
-            format!("help: {problem}; see {details}{}", hint.unwrap_or_default())
+            with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
         }
-        _ if let Some(hint) = unreachable.hint(runner).filter(|_| !unreachable.silent.is_empty()) => {
-            format!("{general}. {hint}")
-        }
-        (0, _) => format!("{general}. To remove all faults, run `{}`", runner.client_command("heal")),
+        _ if !unreachable.silent.is_empty() => with_hints(general.into(), unreachable.hint(runner)),
+        (0, _) => with_hints(general.into(), None),
         (_, Runner::Compose) if stopped.len() == size => {
             "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
         }
@@ -124,6 +133,9 @@ mod tests {
         let unreachable = Unreachable::new([(NodeId(2), Why::Silent), (NodeId(3), Why::NoSuchName)]);
         let help = majority_help(&options, &unreachable, &[]);
         assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
+        assert!(!help.contains("heal"), "{help}");
+        let help = majority_help(&options, &Unreachable::new([(NodeId(2), Why::Silent)]), &[]);
+        assert!(help.contains("unpause node_2") && help.contains("heal"), "{help}");
     }
 
     #[test]

@@ -219,9 +219,12 @@ pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
 }
 
-/// Returns the node that knows best which disks are trusted: the leader, or else the node with the newest log.
+/// Returns the node that knows best which disks are trusted. That is the leader, if there is one. A node notices a new
+/// disk only while it is connected to it, so the next choice is the node that reports the most, then the newest log.
 pub fn trust_authority<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
-    leader(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(|status| status.last))
+    let is_new_disk = |(_, reason): &&(NodeId, String)| reason == Distrust::OtherDisk.name();
+    let rank = |status: &&NodeStatus| (status.untrusted.iter().flatten().filter(is_new_disk).count(), status.last);
+    leader(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(rank))
 }
 
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
