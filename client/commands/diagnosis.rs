@@ -19,8 +19,8 @@ pub enum Others {
     NotAsked,
 }
 
-/// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help. `hint`
-/// says how to make more nodes reachable.
+/// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help.
+/// `hint` says how to make more nodes reachable.
 ///
 /// Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
 pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others, hint: Option<&str>) -> Option<String> {

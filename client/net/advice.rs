@@ -42,8 +42,8 @@ impl Unreachable {
         join_sentences([start, self.unpause_hint(runner)])
     }
 
-    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with an
-    /// older copy can do harm (`client/docs/data.md`).
+    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with
+    /// an older copy can do harm (`client/docs/data.md`).
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_be_restored = statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
         match may_be_restored && !self.stopped.is_empty() {

@@ -2,8 +2,8 @@
 //!
 //! - Requests: `connection` connects to one node, over a `stream` with timeouts. `leader` finds the leader using
 //!   `raft_lab::session`, `explain` formats its progress and error messages, and `advice` suggests a fix. `writer`
-//!   performs exactly-once writes. `pages` reads paginated responses. `status` polls all nodes, and `faults` injects and
-//!   removes faults.
+//!   performs exactly-once writes. `pages` reads paginated responses. `status` polls all nodes, and `faults` injects
+//!   and removes faults.
 //! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.
 //! - Local processes: `process` runs a node, and `console` reads the user's commands to stop and start nodes.
 //!   `temp_dir` creates temporary directories, and `thread` spawns threads.

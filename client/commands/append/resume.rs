@@ -188,8 +188,8 @@ impl ResumeCheck {
     }
 }
 
-/// Compares `lines` with the last `values` of a list whose last change is the last line. `has_length_of_input` says that
-/// the list has exactly one value for each line of the input so far.
+/// Compares `lines` with the last `values` of a list whose last change is the last line. `has_length_of_input` says
+/// that the list has exactly one value for each line of the input so far.
 fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], has_length_of_input: bool) -> Comparison {
     let stored = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
     let is_equal = |offset: &usize| stored(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
@@ -220,7 +220,7 @@ fn difference(line: u64, change: &Change, found: &str) -> String {
 
 fn other_input(why: &str) -> Failure {
     Failure::Failed(format!(
-        "--resume: {why}; nothing was appended\nhelp: give the whole input and the same --key again, or append only the \
-         missing lines, without --resume"
+        "--resume: {why}; nothing was appended\nhelp: give the whole input and the same --key again, or append only \
+         the missing lines, without --resume"
     ))
 }
