@@ -1,5 +1,7 @@
 //! Suggests what to do if the cluster cannot serve a request.
 
+use std::fmt::Display;
+
 use raft_lab::session::no_answer::Why;
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
@@ -62,7 +64,7 @@ pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<
 }
 
 /// `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
-fn nodes_are(nodes: &[NodeId]) -> Option<String> {
+pub fn nodes_are(nodes: &[impl Display]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
 }
 

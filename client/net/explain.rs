@@ -4,10 +4,9 @@ use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 
-use crate::net::advice::{Unreachable, majority_help, status_help};
+use crate::net::advice::{Unreachable, majority_help, nodes_are, status_help};
 use crate::terminal::options::{Audience, Options};
 
 const NOT_FOUND: &str = "not found at any address of the cluster";
@@ -28,11 +27,7 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
         _ if stopped.is_empty() && route.endpoints().all.iter().any(knows_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
-    match stopped.len() {
-        0 => reason.to_string(),
-        1 => format!("{reason}; {} is unreachable", stopped[0]),
-        _ => format!("{reason}; {} are unreachable", join_with_and(&stopped)),
-    }
+    nodes_are(&stopped).map_or(reason.to_string(), |are| format!("{reason}; {are} unreachable"))
 }
 
 /// Each address that has not answered, with its node and the kind of error. The node is unknown if the user's list is

@@ -45,6 +45,7 @@ impl Raft {
             // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.
             _ if self.diverged_at.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
+            // `client status` reads the id from the end of this text, because the status cannot get a new field.
             SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
             SavedCommit::UpTo(_) => None,
         }

@@ -82,11 +82,9 @@ impl ResumeCheck {
             result = writer.advance(&mut answered);
         }
         let unconfirmed = |why: &str| {
-            result
-                .as_ref()
-                .err()
-                .into_iter()
-                .for_each(|failure| report(format_args!("client: {}\n", failure.message())));
+            if let Err(failure) = &result {
+                report(format_args!("client: {}\n", failure.message()));
+            }
             Failure::Failed(format!("--resume: the input was sent through line {last}, but {why}"))
         };
         let unreadable =
@@ -122,6 +120,7 @@ impl ResumeCheck {
     }
 
     fn compare_with_log(&mut self, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
+        // The search for a skipped line may have matched a later string, and dropped entries that are needed here.
         self.log_page.clear();
         for (offset, (id, text)) in lines.iter().enumerate() {
             match self.next_in_log(id.index)?.filter(|(found, _)| found == id) {
