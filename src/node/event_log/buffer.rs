@@ -1,11 +1,11 @@
 //! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
 //!
-//! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the last
-//! [`HISTORY_BYTES`] as *history*, which a new watcher may request.
+//! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the most
+//! recent lines as *history*, which a new watcher may request.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::node::limits::{HISTORY_BYTES, MAX_WATCHER_LAG, MAX_WATCHERS};
+use crate::node::limits::{HISTORY_BYTES, MAX_WATCHER_LAG, MAX_WATCHERS, STARTUP_HISTORY_BYTES};
 
 /// Identifies a reader. Later watchers have higher numbers.
 pub type ReaderId = u64;
@@ -18,12 +18,19 @@ pub struct LineBuffer {
     start: u64,
     positions: BTreeMap<ReaderId, u64>,
     last_reader_id: ReaderId,
+    history_bytes: usize,
 }
 
 impl LineBuffer {
     pub fn new() -> LineBuffer {
         let text = VecDeque::with_capacity(2 * HISTORY_BYTES);
-        LineBuffer { text, start: 0, positions: BTreeMap::from([(STDOUT, 0)]), last_reader_id: STDOUT }
+        let positions = BTreeMap::from([(STDOUT, 0)]);
+        LineBuffer { text, start: 0, positions, last_reader_id: STDOUT, history_bytes: STARTUP_HISTORY_BYTES }
+    }
+
+    /// Reduces the history to its usual size.
+    pub fn end_startup(&mut self) {
+        self.history_bytes = HISTORY_BYTES;
     }
 
     /// Appends a line, which must include its newline.
@@ -81,7 +88,7 @@ impl LineBuffer {
     }
 
     fn history_start(&self) -> usize {
-        self.next_line_start(self.text.len().saturating_sub(HISTORY_BYTES))
+        self.next_line_start(self.text.len().saturating_sub(self.history_bytes))
     }
 
     /// Returns the index of the first line that starts at or after `at`, or the length of the buffer.
@@ -119,6 +126,9 @@ mod tests {
             text.extend(read_all(&mut buffer, reader).unwrap().bytes());
             assert!(text == written.as_bytes());
         }
+        let (early_watcher, _) = buffer.add_watcher(true);
+        assert!(read_all(&mut buffer, early_watcher).as_ref() == Some(&written));
+        buffer.end_startup();
         let (late_watcher, lines) = buffer.add_watcher(true);
         let tail = read_all(&mut buffer, late_watcher).unwrap();
         assert!(written.ends_with(&format!("\n{tail}")) && (HISTORY_BYTES - 500..=HISTORY_BYTES).contains(&tail.len()));
@@ -128,6 +138,7 @@ mod tests {
     #[test]
     fn a_slow_watcher_is_removed_but_standard_output_never() {
         let mut buffer = LineBuffer::new();
+        buffer.end_startup();
         let [slow, fast] = [(); 2].map(|()| buffer.add_watcher(false).0);
         let (line, count) = (format!("{}\n", "x".repeat(1023)), MAX_WATCHER_LAG / 1024 + 1);
         for _ in 0..count {
