@@ -22,7 +22,7 @@ use crate::terminal::output::Failure;
 /// How long to wait before the next attempt at a lost node.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a node may be silent before it is connected again: a pulled cable ends no connection.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lines that arrive within this time are sorted together: a cause and its effect are a few milliseconds apart.
 const BATCH_INTERVAL: Duration = Duration::from_millis(30);
 /// The most items of one batch, and the longest time to gather them.
@@ -52,11 +52,15 @@ pub fn watch<'a>(
     sender: &SyncSender<FeedItem>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
-        let mut watcher = Watcher::new(node, address, past, IDLE_TIMEOUT);
-        let sender = sender.clone();
-        start_thread("watch", move || watcher.watch(&sender))?;
+        let (address, sender) = (address.to_string(), sender.clone());
+        start_thread("watch", move || watch_node(node, &address, past, &sender))?;
     }
     Ok(())
+}
+
+/// Like [`watch`], but for one node and in the current thread.
+pub fn watch_node(node: NodeId, address: &str, past: bool, sender: &SyncSender<FeedItem>) {
+    Watcher::new(node, address, past, IDLE_TIMEOUT).watch(sender);
 }
 
 struct Watcher {

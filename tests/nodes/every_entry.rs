@@ -12,6 +12,7 @@ use raft_lab::event::mark::Mark;
 use raft_lab::event::{EntryText, Event, Fact};
 use raft_lab::verify::logs::{LogReader, Verdict, judge};
 
+use crate::common::cable::Cable;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::web::Web;
@@ -264,6 +265,41 @@ fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> i
         let skipped = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);
         terminal.wait_for(skipped, &["L t", " COMMIT ", "\"the end\""]);
     }
+    Ok(())
+}
+
+#[test]
+fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
+    let mut lab = Lab::start(1);
+    let proxy = Cable::to(lab.address(1));
+    let mut command = played::command(&[&proxy.address()], &["watch", "--restarted"]);
+    let mut watch = Watch(command.stdout(Stdio::piped()).spawn()?);
+    let mut lines = lines_of(watch.0.stdout.take().unwrap());
+    // The client closes one connection when it has identified the process, and another when it loses the node.
+    let wait_for_closed = |count| {
+        lab.wait_until("the client has identified the process", || (proxy.closed_by_client() >= count).then_some(()));
+    };
+    wait_for_closed(1);
+    flood(&lab, 0..2000);
+    lab.wait_for_lines(1, "\"item1999\"", 2);
+    let printed = lab.marked_lines(1).concat().len();
+    assert!(proxy.bytes_from_server() < printed / 2, "{} of {printed} bytes", proxy.bytes_from_server());
+
+    // Compose still shows a node after a lost connection, and after `crash --for`.
+    proxy.cut();
+    proxy.mend();
+    wait_for_closed(3);
+    lab.fault(1, "crash --for 100ms")?;
+    wait_for_closed(5);
+    lab.stop(1);
+
+    let before = lab.lines(1).len();
+    lab.start_node(1);
+    lab.append("after the restart");
+    lab.wait_for_lines(1, "after the restart", 2);
+    assert_eq!(lines.next().unwrap(), "node_1 was restarted. Its log output continues here.");
+    let expected = &lab.marked_lines(1)[before..];
+    assert_eq!(lines.take(expected.len()).collect::<Vec<_>>(), expected);
     Ok(())
 }
 

@@ -1,11 +1,11 @@
 //! `client watch`: merges the live events of all nodes into one ordered stream.
 //!
 //! On a terminal, `rows` condenses the events (using `story_faults` and `uncommitted`), and `live_rows` draws the
-//! result, starting at the election that `election` finds. `restart_filter` implements `--restarted`.
+//! result, starting at the election that `election` finds. `restarts` implements `--restarted`.
 
 mod election;
 mod live_rows;
-mod restart_filter;
+mod restarts;
 mod rows;
 mod story_faults;
 mod uncommitted;
@@ -25,7 +25,6 @@ use crate::terminal::output::{Failure, report};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
-use restart_filter::RestartFilter;
 
 pub const COMMAND: Command = Command {
     usage: "watch [OPTIONS]",
@@ -68,13 +67,15 @@ const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_words("watch")?;
     let (sender, incoming) = sync_channel(QUEUE_CAPACITY);
-    let mut restart_filter = arguments.has("--restarted").then(RestartFilter::default);
-    // A restart is recognized by comparison with a node's earlier lines.
-    feed::watch(options.cluster.members(), restart_filter.is_some(), &sender)?;
+    let only_restarted = arguments.has("--restarted");
+    match only_restarted {
+        true => restarts::watch(&options.cluster, &sender)?,
+        false => feed::watch(options.cluster.members(), false, &sender)?,
+    }
     drop(sender);
     // On a terminal the rows are short, for a person. A program gets each line as it came.
-    let colors = if restart_filter.is_some() { palette::nodes_use_colors() } else { palette::use_colors() };
-    let mut rows = (width::is_interactive() && restart_filter.is_none()).then(|| LiveRows::new(colors, None));
+    let colors = if only_restarted { palette::nodes_use_colors() } else { palette::use_colors() };
+    let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
     let mut initial_batch = rows.as_mut().map(|rows| from_last_election(&incoming, options.cluster.size(), rows));
     let show_heartbeats = !arguments.has("--no-heartbeats");
     let (mut lost, mut throttle, mut print_time) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
@@ -83,8 +84,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         if !lost.is_empty() && !is_behind {
             batch.extend(receive_until_quiet(&incoming));
         }
-        if let Some(restart_filter) = &mut restart_filter {
-            batch.retain(|item| matches!(item, FeedItem::Line(_, line) if restart_filter.accepts(line)));
+        if only_restarted {
+            batch.retain(|item| matches!(item, FeedItem::Line(..)));
         }
         let (mut lines, mut others) = (Vec::new(), Vec::new());
         for feed_item in batch {

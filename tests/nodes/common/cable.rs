@@ -1,8 +1,8 @@
-//! A cable between a browser and the web server that a test can cut.
+//! A TCP proxy that a test can cut, and that counts its traffic.
 
-use std::io;
+use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -10,14 +10,23 @@ pub struct Cable {
     port: u16,
     whole: Arc<AtomicBool>,
     ends: Arc<Mutex<Vec<TcpStream>>>,
+    /// The traffic to the server, and from it.
+    traffic: [Arc<Traffic>; 2],
+}
+
+#[derive(Default)]
+struct Traffic {
+    bytes: AtomicUsize,
+    closed: AtomicUsize,
 }
 
 impl Cable {
     pub fn to(server: SocketAddr) -> Cable {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let cable = Cable { port, whole: Arc::new(AtomicBool::new(true)), ends: Arc::default() };
-        let (whole, ends) = (cable.whole.clone(), cable.ends.clone());
+        let cable =
+            Cable { port, whole: Arc::new(AtomicBool::new(true)), ends: Arc::default(), traffic: Default::default() };
+        let (whole, ends, traffic) = (cable.whole.clone(), cable.ends.clone(), cable.traffic.clone());
         thread::spawn(move || {
             for caller in listener.incoming().flatten() {
                 // Under this lock, so that a cut reaches every connection.
@@ -26,10 +35,16 @@ impl Cable {
                     continue;
                 }
                 let Ok(server) = TcpStream::connect(server) else { continue };
-                for (from, to) in [(&caller, &server), (&server, &caller)] {
+                for ((from, to), traffic) in [(&caller, &server), (&server, &caller)].into_iter().zip(traffic.clone()) {
                     let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
                     thread::spawn(move || {
-                        let _ = io::copy(&mut from, &mut to);
+                        let mut buffer = [0; 8192];
+                        while let Ok(len @ 1..) = from.read(&mut buffer)
+                            && to.write_all(&buffer[..len]).is_ok()
+                        {
+                            traffic.bytes.fetch_add(len, Ordering::SeqCst);
+                        }
+                        traffic.closed.fetch_add(1, Ordering::SeqCst);
                         let _ = to.shutdown(Shutdown::Write);
                     });
                 }
@@ -37,6 +52,19 @@ impl Cable {
             }
         });
         cable
+    }
+
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// Returns the number of connections that the client has closed.
+    pub fn closed_by_client(&self) -> usize {
+        self.traffic[0].closed.load(Ordering::SeqCst)
+    }
+
+    pub fn bytes_from_server(&self) -> usize {
+        self.traffic[1].bytes.load(Ordering::SeqCst)
     }
 
     pub fn url(&self, path: &str) -> String {

@@ -1,0 +1,94 @@
+//! `client watch --restarted`: streams the log output that `docker compose up` does not show.
+//!
+//! Since version 2.39, Compose stops showing a container's output once the container has been stopped and restarted
+//! manually. The `lab` service keeps running, so it forwards the lines of those nodes.
+//!
+//! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, it checks
+//! whether the node runs in a new process.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::SyncSender;
+use std::thread;
+use std::time::Duration;
+
+use raft_lab::event::Fact;
+use raft_lab::event::mark::{Life, Mark};
+use raft_lab::settings::cluster::Cluster;
+use raft_lab::types::NodeId;
+use raft_lab::wire::client::{Answer, Request};
+use raft_lab::wire::fault::CRASH_ENDED;
+
+use crate::net::connection::Connection;
+use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RETRY_DELAY, WatchedLine};
+use crate::net::thread::start_thread;
+use crate::terminal::output::{Failure, print_line};
+
+/// A node that has restarted itself says so within this many lines.
+const STARTUP_LINES: u64 = 100;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The process in which a node is running.
+struct Process {
+    node: NodeId,
+    run_id: Life,
+    /// Whether `fault crash --for` started it. The container kept running in that case, so Compose still shows it.
+    is_self_restart: bool,
+}
+
+/// Starts one thread per node, which sends the node's log lines to `sender` from its next restart on.
+pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Failure> {
+    for (node, address) in cluster.members() {
+        let (address, sender) = (address.to_string(), sender.clone());
+        start_thread("watch", move || {
+            let node = wait_for_restart(node, &address);
+            // If standard output is closed, the caller notices that with the next line.
+            let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
+            feed::watch_node(node, &address, true, &sender);
+        })?;
+    }
+    Ok(())
+}
+
+/// Blocks until the node at `address` has been restarted, and returns its ID.
+fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
+    let mut run_ids = BTreeMap::new();
+    loop {
+        // Docker may give the IP address to another node meanwhile, so an unexpected node must answer twice.
+        if let Some((mut idle, process)) = connect(address)
+            && std::mem::replace(&mut node, process.node) == node
+        {
+            let is_new = run_ids.insert(node, process.run_id).is_some_and(|previous| previous != process.run_id);
+            if is_new && !process.is_self_restart {
+                return node;
+            }
+            // The request detects a connection that has failed without being closed.
+            while matches!(idle.receive_line(IDLE_TIMEOUT), Ok(None)) && request_id(&mut idle).is_some() {}
+        }
+        thread::sleep(RETRY_DELAY);
+    }
+}
+
+/// Opens an idle connection, and identifies the process by the mark of its oldest buffered line.
+fn connect(address: &str) -> Option<(Connection, Process)> {
+    let mut idle = Connection::open(address, REQUEST_TIMEOUT).ok()?;
+    // A node answers only after it has logged its first lines.
+    let node = request_id(&mut idle)?;
+    let mut output = Connection::open(address, REQUEST_TIMEOUT).ok()?;
+    let line_count = match output.request(&Request::Watch { past: true, marks: true }, REQUEST_TIMEOUT).ok()? {
+        Answer::Watching { node: watched, past } if watched == node => past.min(STARTUP_LINES),
+        _ => return None,
+    };
+    let read_line = |_| Some(WatchedLine::parse(output.receive_line(REQUEST_TIMEOUT).ok()??));
+    let lines: Vec<WatchedLine> = (0..line_count).map(read_line).collect::<Option<_>>()?;
+    let (text, mark) = Mark::split(lines.first()?.text())?;
+    let mut facts = lines.iter().filter_map(|line| Some(&line.event()?.fact));
+    let is_self_restart = facts.any(|fact| matches!(fact, Fact::Fault { text } if text.starts_with(CRASH_ENDED)));
+    Some((idle, Process { node, run_id: mark.run_id(text), is_self_restart }))
+}
+
+fn request_id(connection: &mut Connection) -> Option<NodeId> {
+    match connection.request(&Request::Status, REQUEST_TIMEOUT) {
+        Ok(Answer::Status(status)) => Some(status.node),
+        _ => None,
+    }
+}
