@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
-use raft_lab::event::paint;
+use raft_lab::event::{order, paint};
 use raft_lab::session::endpoints::next_attempt_timeout;
 use raft_lab::session::no_answer::{NoAnswer, Why};
 use raft_lab::text::plain;
@@ -29,9 +29,9 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(30);
 pub const MAX_BATCH_LEN: usize = 10_000;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 
-/// What the feed says about a node.
-pub enum FeedItem {
-    Line(NodeId, WatchedLine),
+/// What the feed says about a node. With `String` as `L`, the lines are not parsed.
+pub enum FeedItem<L = WatchedLine> {
+    Line(NodeId, L),
     /// What a node had printed before the feed began, unless the caller gets these lines as [`FeedItem::Line`].
     Backlog(Vec<String>),
     /// The client is connected to it. The lines that the node remembered were sent before this.
@@ -46,10 +46,10 @@ pub enum FeedItem {
 /// Starts one thread per node, which sends the node's log lines to `sender`. With `past`, it starts with the older
 /// lines that the node has buffered. A thread exits when it sends an item after the receiver was dropped. It sends
 /// nothing while its node is unreachable, so it keeps running in that case.
-pub fn watch<'a>(
+pub fn watch<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
     past: bool,
-    sender: &SyncSender<FeedItem>,
+    sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
         let (address, sender) = (address.to_string(), sender.clone());
@@ -59,7 +59,7 @@ pub fn watch<'a>(
 }
 
 /// Like [`watch`], but for one node and in the current thread.
-pub fn watch_node(node: NodeId, address: &str, past: bool, sender: &SyncSender<FeedItem>) {
+pub fn watch_node(node: NodeId, address: &str, past: bool, sender: &SyncSender<FeedItem<impl From<String>>>) {
     Watcher::new(node, address, past, IDLE_TIMEOUT).watch(sender);
 }
 
@@ -111,7 +111,7 @@ impl Watcher {
         }
     }
 
-    fn watch(&mut self, sender: &SyncSender<FeedItem>) {
+    fn watch(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) {
         loop {
             match self.stream_lines(sender) {
                 // It was silent: the next connection shows whether it is lost.
@@ -130,7 +130,7 @@ impl Watcher {
     }
 
     /// Sends the node's lines until it is silent, or an error stops that.
-    fn stream_lines(&mut self, sender: &SyncSender<FeedItem>) -> Result<(), StopReason> {
+    fn stream_lines(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) -> Result<(), StopReason> {
         let started = Instant::now();
         let subscription = self.subscribe(next_attempt_timeout(self.connect_time).min(DEFAULT_TIMEOUT));
         self.connect_time = started.elapsed();
@@ -196,16 +196,19 @@ impl Watcher {
         }
     }
 
-    fn forward_line(&mut self, text: String, sender: &SyncSender<FeedItem>) -> Result<(), StopReason> {
-        let line = WatchedLine::parse(&text);
-        if line.event.is_none()
+    fn forward_line(
+        &mut self,
+        text: String,
+        sender: &SyncSender<FeedItem<impl From<String>>>,
+    ) -> Result<(), StopReason> {
+        if text.starts_with("error ")
             && let Ok(refusal @ Answer::Error { .. }) = Answer::decode(&text)
         {
             return Err(StopReason::Disconnected(refusal.to_string().into()));
         }
-        sender.send(FeedItem::Line(self.node, line)).map_err(|_| StopReason::ReceiverDropped)?;
-        (self.last_line, self.last_line_at) = (text, Instant::now());
-        Ok(())
+        self.last_line.clone_from(&text);
+        self.last_line_at = Instant::now();
+        sender.send(FeedItem::Line(self.node, text.into())).map_err(|_| StopReason::ReceiverDropped)
     }
 }
 
@@ -235,6 +238,19 @@ pub struct WatchedLine {
     text: String,
     /// `None` if the line is no event that this program knows: the text of a panic, or a line of a newer node.
     event: Option<Arc<Event>>,
+}
+
+impl From<String> for WatchedLine {
+    fn from(text: String) -> WatchedLine {
+        WatchedLine::parse(&text)
+    }
+}
+
+/// Parses the lines of several nodes, and sorts them so that causes precede their effects.
+pub fn parse_sorted<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
+    let mut lines = lines.into_iter().map(WatchedLine::parse).collect();
+    order::sort(&mut lines, WatchedLine::event);
+    lines
 }
 
 impl WatchedLine {
@@ -307,7 +323,7 @@ mod tests {
             drop(listener);
             thread::sleep(Duration::from_secs(60));
         });
-        let (sender, items) = sync_channel(10);
+        let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);
         thread::spawn(move || Watcher::new(NodeId(2), &address, false, idle_timeout).watch(&sender));
         let next = || match items.recv_timeout(Duration::from_secs(30)).expect("it waits for a silent node") {
@@ -336,7 +352,7 @@ mod tests {
                 stream.write_all(format!("ok watching node_{node} past=1\nof node_{node}\n").as_bytes()).unwrap();
             }
         });
-        let (sender, items) = sync_channel(10);
+        let (sender, items) = sync_channel::<FeedItem>(10);
         thread::spawn(move || Watcher::new(NodeId(1), &address, true, IDLE_TIMEOUT).watch(&sender));
         let mut lines = items.iter().filter_map(|items| match items {
             FeedItem::Line(_, line) => Some(line.text().to_string()),
@@ -347,7 +363,7 @@ mod tests {
 
     #[test]
     fn late_node_is_shown_from_its_first_line() {
-        let (sender, items) = sync_channel(10);
+        let (sender, items) = sync_channel::<FeedItem>(10);
         // Nobody listens at port 1.
         let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", false, IDLE_TIMEOUT);
         assert!(matches!(watcher.stream_lines(&sender), Err(StopReason::Disconnected(_))));

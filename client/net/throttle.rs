@@ -2,11 +2,8 @@
 //!
 //! Only lines about entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always shown.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-
-use raft_lab::event::{Event, Fact};
-use raft_lab::types::NodeId;
 
 use crate::terminal::output::{Failure, print};
 
@@ -28,21 +25,27 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Removes the lines of a batch that exceed the limit, and returns their number. The last line of each kind stays,
-    /// so the state of the nodes is current.
-    pub fn apply<T>(&mut self, lines: &mut Vec<T>, event: impl Fn(&T) -> Option<&Event>) -> usize {
+    /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted: each
+    /// [`kind`] keeps the same share of its newest lines, and at least one, so the state of the nodes is current.
+    pub fn apply<T>(&mut self, lines: &mut Vec<T>, text: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
         self.refilled_at = now;
-        let (count, mut kinds) = (lines.len(), BTreeSet::new());
-        lines.reverse();
-        lines.retain(|line| {
-            let Some(kind) = event(line).and_then(kind) else { return true };
-            let keep = kinds.insert(kind) || self.tokens >= 1.0;
-            self.tokens = (self.tokens - 1.0).max(0.0);
-            keep
-        });
-        lines.reverse();
+        let mut indexes_by_kind: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for (index, line) in lines.iter().enumerate() {
+            if let Some(kind) = kind(text(line)) {
+                indexes_by_kind.entry(kind).or_default().push(index);
+            }
+        }
+        let total = indexes_by_kind.values().map(Vec::len).sum::<usize>() as f64;
+        let mut is_kept = vec![true; lines.len()];
+        for indexes in indexes_by_kind.into_values() {
+            let share = (indexes.len() as f64 * self.tokens / total) as usize;
+            indexes.into_iter().rev().skip(share.max(1)).for_each(|index| is_kept[index] = false);
+        }
+        self.tokens = (self.tokens - total).max(0.0);
+        let (count, mut is_kept) = (lines.len(), is_kept.into_iter());
+        lines.retain(|_| is_kept.next() == Some(true));
         count - lines.len()
     }
 
@@ -59,11 +62,15 @@ impl Throttle {
     }
 }
 
-/// The node, the topic and the follower of a line about entries; `None` for other lines.
-fn kind(event: &Event) -> Option<(NodeId, &'static str, NodeId)> {
-    match event.fact {
-        Fact::Append { .. } | Fact::Commit { .. } => Some((event.node, event.fact.topic(), event.node)),
-        Fact::Replicated { on, .. } => Some((event.node, event.fact.topic(), on)),
+/// Returns the node, the topic and the follower of a line about entries, or `None` for other lines. It only splits the
+/// line into words, which is much faster than parsing it.
+fn kind(line: &str) -> Option<[&str; 3]> {
+    // 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
+    let mut words = line.split_ascii_whitespace();
+    let (node, topic) = (words.nth(1)?, words.nth(2)?);
+    match topic {
+        "APPEND" | "COMMIT" => Some([node, topic, node]),
+        "REPLICATED" => Some([node, topic, words.nth(2)?]),
         _ => None,
     }
 }
@@ -75,17 +82,42 @@ pub fn skipped_notice(count: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raft_lab::event::Event;
+
     use super::*;
+
+    /// Returns the line as a node formats it.
+    fn line(node: u8, text: &str) -> String {
+        format!("12:00:00.000 node_{node} t1  LEADER    {text}").parse::<Event>().unwrap().to_string()
+    }
+
+    fn commits(node: u8, count: usize) -> Vec<String> {
+        (1..=count).map(|index| line(node, &format!("COMMIT     {index}@1 \"x\""))).collect()
+    }
 
     #[test]
     fn skips_only_entry_lines_and_keeps_the_last_of_each_kind() {
-        let line = |text: &str| format!("12:00:00.000 node_1 t1  LEADER    {text}").parse::<Event>().unwrap();
-        let first = ["APPEND     1@1 \"x\" from client", "REPLICATED 1@1 on node_2: 2 of 3", "ERROR      x"].map(line);
-        let commits = (1..=3 * BURST_LINES as u64).map(|index| line(&format!("COMMIT     {index}@1 \"x\"")));
-        let all: Vec<Event> = first.iter().cloned().chain(commits).collect();
-        let (mut throttle, mut lines) = (Throttle::default(), all.clone());
-        assert_eq!(throttle.apply(&mut lines, |event| Some(event)), 2 * BURST_LINES as usize);
-        assert!(lines.starts_with(&first) && all.ends_with(&lines[3..]));
-        assert_eq!(Throttle::default().apply(&mut lines[..5000].to_vec(), |event| Some(event)), 0);
+        let first = [
+            "REPLICATED 1@1 on node_2: 2 of 3",
+            "APPEND     2@1 \"x\" from client",
+            "APPEND     3@1 \"x\" from client",
+            "REPLICATED 2@1..3@1 on node_2: 2 of 3",
+            "REPLICATED 1@1 on node_3: 3 of 3",
+            "ERROR      COMMIT",
+            "ERROR      COMMIT",
+        ];
+        let all = [first.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
+        let mut lines = all.clone();
+        assert_eq!(Throttle::default().apply(&mut lines, String::as_str), 20_004);
+        assert!(lines.starts_with(&all[2..7]) && all.ends_with(&lines[5..]));
+        assert_eq!(Throttle::default().apply(&mut lines[..5000].to_vec(), String::as_str), 0);
+    }
+
+    #[test]
+    fn nodes_keep_equal_shares_of_an_unsorted_batch() {
+        let [first, second] = [1, 2].map(|node| commits(node, 10_000));
+        let mut lines = [&first[..], &second].concat();
+        Throttle::default().apply(&mut lines, String::as_str);
+        assert!(lines == [&first[5000..], &second[5000..]].concat());
     }
 }

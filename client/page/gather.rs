@@ -1,14 +1,12 @@
-//! Merges the log lines of all nodes into one order and appends them to the [`Tape`], on a single thread.
+//! Collects the log lines of all nodes in batches and appends them to the [`Tape`], on a single thread.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use raft_lab::event::order;
-
 use super::note;
 use super::tape::Tape;
-use crate::net::feed::{FeedItem, WatchedLine, receive_batch, watch};
+use crate::net::feed::{FeedItem, receive_batch, watch};
 use crate::net::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -27,7 +25,7 @@ pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     start_thread("gather", move || merge(&receiver, nodes, &tape)).map(drop)
 }
 
-fn merge(receiver: &Receiver<FeedItem>, nodes: usize, tape: &Tape) {
+fn merge(receiver: &Receiver<FeedItem<String>>, nodes: usize, tape: &Tape) {
     let mut batch = Vec::new();
     let (mut reported, started) = (0, Instant::now());
     while reported < nodes {
@@ -46,8 +44,8 @@ fn merge(receiver: &Receiver<FeedItem>, nodes: usize, tape: &Tape) {
     }
 }
 
-/// Appends the lines of a batch to the tape, in order, and then a line for each node that was found or lost.
-fn append_batch(batch: Vec<FeedItem>, tape: &Tape) {
+/// Appends the lines of a batch to the tape, and then a line for each node that was found or lost.
+fn append_batch(batch: Vec<FeedItem<String>>, tape: &Tape) {
     let mut lines = Vec::new();
     let mut notes = Vec::new();
     for item in batch {
@@ -58,8 +56,7 @@ fn append_batch(batch: Vec<FeedItem>, tape: &Tape) {
             FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
         }
     }
-    order::sort(&mut lines, WatchedLine::event);
-    tape.push_live(lines.into_iter().map(Arc::new).collect());
+    tape.push_live(lines.iter().map(String::as_str).collect());
     for (node, lost) in notes {
         tape.push_note(|at| {
             lost.map_or_else(|| note::node_found(at, node), |reason| note::node_lost(at, node, &reason))

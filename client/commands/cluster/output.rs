@@ -5,7 +5,6 @@ use std::env;
 use std::fs::File;
 use std::io::Write;
 use std::path::{self, PathBuf};
-use std::sync::Arc;
 
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
@@ -62,7 +61,7 @@ impl ClusterOutput {
         if let Destination::Terminal { path, .. } = &self.destination { Some(path) } else { None }
     }
 
-    pub fn push(&mut self, mut lines: Vec<(NodeId, Arc<WatchedLine>)>) {
+    pub fn push(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
         let colors = matches!(self.destination, Destination::Stdout { colors: true });
         for (node, line) in &lines {
             let name = format!("{node}  |");
@@ -71,7 +70,7 @@ impl ClusterOutput {
             line.write_to(&mut self.lines, colors);
         }
         let Destination::Terminal { rows, throttle, .. } = &mut self.destination else { return };
-        if let count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.event()) {
+        if let count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.text()) {
             rows.push_message(&throttle::skipped_notice(count));
         }
         for (node, line) in lines {

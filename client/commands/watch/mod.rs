@@ -101,7 +101,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             others.into_iter().filter_map(|item| connection_notice(item, &mut lost, shows_start)).collect();
         order::sort(&mut lines, WatchedLine::event);
         if (rows.is_some() || print_time > SLOW_PIPE_THRESHOLD)
-            && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::event)
+            && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::text)
         {
             match &mut rows {
                 Some(rows) => rows.push_message(&throttle::skipped_notice(count)),
