@@ -69,13 +69,19 @@ pub(super) fn push_with_mark(out: &mut String, event: &Event, line: &str, mark: 
 /// Removes colour codes (`ESC [ … letter`). Quoted strings are unaffected, because a node escapes ESC in them.
 pub(crate) fn without_colors(line: &str) -> String {
     let mut uncolored = String::with_capacity(line.len());
-    let mut rest = line;
-    while let Some((before, code)) = rest.split_once("\x1b[") {
-        uncolored.push_str(before);
-        let end = code.find(|c: char| !c.is_ascii_digit() && c != ';');
-        rest = end.map_or("", |end| &code[end + code[end..].chars().next().map_or(0, char::len_utf8)..]);
+    // Searching for a single character is much faster than searching for a string.
+    let mut parts = line.split('\x1b');
+    uncolored.extend(parts.next());
+    for part in parts {
+        match part.strip_prefix('[') {
+            Some(code) => {
+                let mut rest = code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').chars();
+                rest.next();
+                uncolored.push_str(rest.as_str());
+            }
+            None => uncolored.extend(["\x1b", part]),
+        }
     }
-    uncolored.push_str(rest);
     uncolored
 }
 

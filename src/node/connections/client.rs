@@ -176,9 +176,9 @@ impl<'a> Client<'a> {
                 self.conn.write_error(ErrorCode::Busy, text);
                 break;
             }
-            for line in paint::without_colors(&String::from_utf8_lossy(&lines)).lines() {
-                self.output.push_str(if with_marks { line } else { Mark::strip(line) });
-                self.output.push('\n');
+            self.output = paint::without_colors(str::from_utf8(&lines).map_err(io::Error::other)?);
+            if !with_marks {
+                self.output = self.output.lines().flat_map(|line| [Mark::strip(line), "\n"]).collect();
             }
         }
         Err(io::ErrorKind::ConnectionAborted.into())
