@@ -11,7 +11,15 @@ x-node: &node
   # Docker forwards lookups of a stopped node's name to the upstream DNS server. Make them fail quickly.
   dns_opt: ["timeout:1", "attempts:1"]
 
+# The format of the log output, for the nodes and for `lab`.
+x-output: &output
+  # Force colours: a person reads the output, although a container's output is not a terminal.
+  COLOR: ${COLOR:-always}
+  NO_COLOR: ${NO_COLOR:-}
+  MARKS: ${MARKS:-on}
+
 x-settings: &settings
+  <<: *output
   CLUSTER_SIZE: ${CLUSTER_SIZE:-3}
   ELECTION_TIMEOUT_MS: ${ELECTION_TIMEOUT_MS:-6000-10000}
   HEARTBEAT_INTERVAL_MS: ${HEARTBEAT_INTERVAL_MS:-2000}
@@ -19,9 +27,6 @@ x-settings: &settings
   SNAPSHOT_LOG_BYTES: ${SNAPSHOT_LOG_BYTES:-4194304}
   # Let students inject faults with client fault, partition and split-vote.
   FAULTS: ${FAULTS:-on}
-  # Force colours: a person reads the output, although a container's output is not a terminal.
-  COLOR: ${COLOR:-always}
-  NO_COLOR: ${NO_COLOR:-}
 
 x-client: &client
   <<: *node
@@ -91,7 +96,7 @@ services:
     <<: *node
     container_name: lab
     hostname: lab
-    environment: { COLOR: "${COLOR:-always}", NO_COLOR: "${NO_COLOR:-}", HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
+    environment: { <<: *output, HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
     command:
       - sh
       - -c

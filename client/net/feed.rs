@@ -284,6 +284,10 @@ impl WatchedLine {
         self.event.as_ref().is_some_and(|event| event.fact.is_heartbeat())
     }
 
+    pub fn remove_mark(&mut self) {
+        self.text.truncate(Mark::strip(&self.text).len());
+    }
+
     /// Appends the line and a line break.
     pub fn write_to(&self, out: &mut String, colors: bool) {
         match &self.event {

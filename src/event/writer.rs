@@ -42,3 +42,13 @@ impl LineWriter {
         line
     }
 }
+
+/// Removes the marks from lines of a [`LineWriter`]. A mark and its colour codes are the last word of each line.
+pub(crate) fn without_marks(lines: &[u8]) -> Vec<u8> {
+    let mut unmarked = Vec::with_capacity(lines.len());
+    for line in lines.split_inclusive(|byte| *byte == b'\n') {
+        unmarked.extend(&line[..line.iter().rposition(|byte| *byte == b' ').unwrap_or(0)]);
+        unmarked.push(b'\n');
+    }
+    unmarked
+}

@@ -2,7 +2,7 @@
 //! precedence.
 //!
 //! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
-//! to [`Settings`], and set that field in `validate`. Each error is one line that states the flag or variable, the
+//! to `ExtraSettings`, and set that field in `read_all`. Each error is one line that states the flag or variable, the
 //! given value, and the allowed values.
 
 pub mod cluster;
@@ -69,6 +69,18 @@ pub struct Settings {
     pub stop_with_stdin: bool,
 }
 
+/// The settings that [`Settings`] lacks. That type is released, so a new field would break programs that construct it.
+pub(crate) struct ExtraSettings {
+    /// Whether the lines on standard output end with their marks (see `event/mark.rs`).
+    pub marks: bool,
+}
+
+impl Default for ExtraSettings {
+    fn default() -> ExtraSettings {
+        ExtraSettings { marks: true }
+    }
+}
+
 /// The action that the command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
@@ -103,7 +115,7 @@ impl Setting {
     }
 }
 
-const SETTINGS: [Setting; 11] = [
+const SETTINGS: [Setting; 12] = [
     Setting::new("--id", "NODE_ID", "N", "required").help("Number of this node; `node 1` is short for `node --id 1`"),
     Setting::new("--cluster-size", "CLUSTER_SIZE", "N", "3")
         .help("Number of nodes, 1 to 9 and preferably odd, at node_1:1234 … node_N:1234"),
@@ -126,6 +138,8 @@ const SETTINGS: [Setting; 11] = [
         .help("Allow any client to inject faults; see `client fault --help`"),
     Setting::new("--color", "COLOR", "auto|always|never", "auto")
         .help("Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR"),
+    Setting::new("--marks", "MARKS", "on|off", "on")
+        .help("End each line with a checksum such as #17zena, for `client verify`"),
 ];
 
 /// Returns the names of the environment variables that hold a node's settings.
@@ -141,14 +155,23 @@ const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 ///
 /// An error is a one-line message. The caller prints it, and exits with code 2.
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
+    read_all(args, environment).map(|(action, _)| action)
+}
+
+/// Like [`read`], but also returns the [`ExtraSettings`].
+pub(crate) fn read_all(
+    args: &[String],
+    environment: impl Fn(&str) -> Option<String>,
+) -> Result<(Wanted, ExtraSettings), String> {
+    let print = |text| Ok((Wanted::Print(text), ExtraSettings::default()));
     let mut raw_values = BTreeMap::new();
     let mut stop_with_stdin = false;
     let mut rest = args.iter().peekable();
     while let Some(arg) = rest.next() {
         let is_first = rest.len() + 1 == args.len();
         match arg.as_str() {
-            "--help" | "-h" | "help" => return Ok(Wanted::Print(help())),
-            "--version" | "-V" => return Ok(Wanted::Print(format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION")))),
+            "--help" | "-h" | "help" => return print(help()),
+            "--version" | "-V" => return print(format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"))),
             STOP_WITH_STDIN => stop_with_stdin = true,
             word if is_first && !word.starts_with('-') => {
                 raw_values.insert("--id", RawValue { name: "--id", value: word.to_string() });
@@ -178,9 +201,10 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
             ));
         }
     }
+    let values = RawValues(raw_values);
     // `paint::unwanted` is true if the environment disables colours.
-    let settings = validate(&RawValues(raw_values), paint::unwanted(environment), stop_with_stdin)?;
-    Ok(Wanted::Run(Box::new(settings)))
+    let settings = validate(&values, paint::unwanted(environment), stop_with_stdin)?;
+    Ok((Wanted::Run(Box::new(settings)), ExtraSettings { marks: values.parse("--marks", parse_on_off)? }))
 }
 
 fn unknown_argument_error(name: &str) -> String {
@@ -296,7 +320,8 @@ fn parse_election_timeout(value: &str) -> Result<(u64, u64), String> {
     })
 }
 
-fn parse_on_off(value: &str) -> Result<bool, String> {
+#[doc(hidden)]
+pub fn parse_on_off(value: &str) -> Result<bool, String> {
     match value {
         "on" => Ok(true),
         "off" => Ok(false),

@@ -2,6 +2,9 @@
 
 use std::process::{Output, Stdio};
 
+use raft_lab::event::mark::Mark;
+use raft_lab::event::paint::RESET;
+
 use crate::common::{Lab, clean_command, program};
 
 /// Runs the node with only these settings. If it starts against expectation, it ends at once with its standard input,
@@ -47,6 +50,7 @@ fn each_wrong_setting_names_itself_what_was_given_and_what_is_allowed() {
         ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "3000", "less than half of the minimum election timeout"),
         ("--pre-vote", "PRE_VOTE", "ON", "on or off"),
         ("--faults", "FAULTS", "yes", "on or off"),
+        ("--marks", "MARKS", "no", "on or off"),
         ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4k", "bytes from 256 to"),
         ("--color", "COLOR", "red", "auto, always or never"),
     ] {
@@ -115,6 +119,7 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
             ["--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4194304"],
             ["--faults", "FAULTS", "off"],
             ["--color", "COLOR", "auto"],
+            ["--marks", "MARKS", "on"],
         ] {
             let row = help.lines().find(|line| line.starts_with(&format!("  {flag} ")));
             let rest = row.and_then(|row| row.split_once(&format!("[{variable}, ")));
@@ -134,4 +139,23 @@ fn a_node_ends_with_its_standard_input() {
     let mut lab = Lab::start(1);
     lab.append("it runs");
     assert_eq!(lab.stop(1).code(), Some(0));
+}
+
+#[test]
+fn marks_off_affects_only_standard_output() -> std::io::Result<()> {
+    for color in ["never", "always"] {
+        let lab = Lab::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
+        lab.append("looks like #17zena");
+        lab.wait_for_lines(1, "looks like", 2);
+        let mut watcher = lab.open(1);
+        watcher.send("watch past marks")?;
+        watcher.line()?;
+        for printed in lab.marked_lines(1) {
+            let watched = watcher.line()?;
+            let (text, _) = Mark::split(&watched).expect("a watcher gets marks");
+            let (before, after) = printed.split_once(text).expect(&printed);
+            assert_eq!(after, if before.is_empty() { "" } else { RESET }, "{printed:?}");
+        }
+    }
+    Ok(())
 }

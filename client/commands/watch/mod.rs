@@ -11,6 +11,7 @@ mod story_faults;
 mod uncommitted;
 
 use std::collections::BTreeSet;
+use std::env;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -47,7 +48,7 @@ lines, and a message says how many.
 Options:
   --no-heartbeats   Hide heartbeats
   --restarted       Used by Compose. Print only the full lines of nodes that
-                    are restarted from now on; COLOR=always adds colours
+                    are restarted from now on; obeys COLOR=always and MARKS=off
 ",
     flags: &[("--no-heartbeats", None), ("--restarted", None)],
     run: Action::WithCluster(run),
@@ -75,6 +76,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     drop(sender);
     // On a terminal the rows are short, for a person. A program gets each line as it came.
     let colors = if only_restarted { palette::nodes_use_colors() } else { palette::use_colors() };
+    let omits_marks = only_restarted && env::var("MARKS").is_ok_and(|marks| marks == "off");
     let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
     let mut initial_batch = rows.as_mut().map(|rows| from_last_election(&incoming, options.cluster.size(), rows));
     let show_heartbeats = !arguments.has("--no-heartbeats");
@@ -107,6 +109,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 Some(rows) => rows.push_message(&throttle::skipped_notice(count)),
                 None => report(format!("-- {}\n", throttle::skipped_notice(count))),
             }
+        }
+        if omits_marks {
+            lines.iter_mut().for_each(WatchedLine::remove_mark);
         }
         let mut text = String::new();
         match &mut rows {

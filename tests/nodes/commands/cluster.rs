@@ -314,3 +314,16 @@ fn quit_prints_the_pending_lines() {
     let count = printed.lines().filter(|line| line.contains(" COMMIT ") && line.contains('"')).count();
     assert_eq!(count, STRINGS, "last line: {:?}", printed.lines().last());
 }
+
+#[test]
+fn marks_off_keeps_the_marks_for_the_page() -> std::io::Result<()> {
+    let port = free_port();
+    let mut cluster = Running::start_as(client(&["--marks=off", &format!("--http-base={port}")]), 1);
+    let line = cluster.wait_for(&["candidate -> leader"]);
+    assert!(line.ends_with(" votes"), "{line}");
+    let (mut page, mut response) = (TcpStream::connect(("127.0.0.1", port))?, String::new());
+    page.write_all(b"GET /page/news HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+    page.read_to_string(&mut response)?;
+    assert!(response.contains("\"mark\":\"#1"), "{response}");
+    Ok(())
+}

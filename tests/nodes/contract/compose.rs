@@ -24,6 +24,7 @@ fn the_services_volumes_and_variables_of_compose() {
         "${FAULTS:-on}",
         "${COLOR:-always}",
         "${NO_COLOR:-}",
+        "${MARKS:-on}",
         "${HTTP_PORTS:-12341-12343}",
         "${HTTP_PORTS_FIVE:-12344-12345}",
     ];
