@@ -10,6 +10,8 @@ x-node: &node
   init: true
   # Docker forwards lookups of a stopped node's name to the upstream DNS server. Make them fail quickly.
   dns_opt: ["timeout:1", "attempts:1"]
+  # By default, some engines keep all output, and others only a few MB. See "Size" in client/docs/log.md.
+  logging: { driver: json-file, options: { max-size: "50m", max-file: "4" } }
 
 # The format of the log output, for the nodes and for `lab`.
 x-output: &output

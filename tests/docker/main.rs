@@ -39,6 +39,10 @@ fn the_labs_runs() {
     let lab = Lab::start(compose_with_real_timers(3, &["up", "-d"]));
     assert_eq!(lab.demo_ended(), "0");
     typical_run(&lab);
+    for container in ["node_1", "lab", "web"] {
+        let logging = docker(&["inspect", "-f", "{{.HostConfig.LogConfig}}", container]);
+        assert_eq!(logging, "{json-file map[max-file:4 max-size:50m]}\n", "{container}");
+    }
     // The terminal of `up`. It ends with the cluster.
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
     let mut up = compose_with_real_timers(3, &["up", "--no-color"]);
