@@ -2,7 +2,7 @@
 //!
 //! A line ends with a mark: a checksum tag that proves it intact and gives its sequence number. A line with a valid
 //! mark is therefore accepted at any position in a file. If a terminal has wrapped a line, its fragments are rejoined
-//! until they end with a mark. Older releases wrote no marks.
+//! until they end with a mark. Older releases, and nodes with `MARKS=off`, write no marks.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,7 +11,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use super::encoding::{self, FileKind};
 use super::merged::Logs;
 use super::parsed::{FilePlace, MarkInfo, ParsedLine};
-use super::strip::{contains_second_line, find_embedded_start, parse_line_head, strip};
+use super::strip::{contains_second_line, find_embedded_start, is_relayed, parse_line_head, strip};
 use super::{clusters, processes};
 use crate::event::Event;
 use crate::event::mark::Mark;
@@ -44,6 +44,8 @@ struct PendingLine {
     place: FilePlace,
     /// The text of each fragment, and its width in characters.
     fragments: Vec<(String, usize)>,
+    /// Whether the `lab` container printed it.
+    is_relayed: bool,
 }
 
 /// Reads log output from one or more files into [`Logs`].
@@ -62,6 +64,9 @@ pub struct LogReader {
     lost_newlines_at: Option<FilePlace>,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     unmarked_hashes: HashSet<u64>,
+    /// Unmarked lines of the `lab` container. They are parsed last, because only its position orders an unmarked line,
+    /// and Compose may print these copies before a node's earlier lines.
+    relayed: Vec<(FilePlace, String)>,
 }
 
 impl LogReader {
@@ -94,6 +99,9 @@ impl LogReader {
             let at_eof = result.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
             if bytes.is_empty() {
                 self.abandon_pending();
+                std::mem::take(&mut self.relayed)
+                    .into_iter()
+                    .for_each(|(place, text)| self.parse_unmarked(place, &text));
                 return Ok(());
             }
             if is_line_end {
@@ -107,7 +115,7 @@ impl LogReader {
             } else {
                 bytes.drain(..tail_start);
             }
-            if self.items.len() > MAX_LINES {
+            if self.items.len() + self.relayed.len() > MAX_LINES {
                 return Err(Unreadable::TooLong);
             }
         }
@@ -159,7 +167,8 @@ impl LogReader {
             let (truncated_line, text) = text.split_at(start.unwrap_or(0));
             self.abandon_pending();
             self.parse_unmarked(place, truncated_line);
-            self.pending = Some(PendingLine { place, fragments: vec![(text.to_owned(), width)] });
+            self.pending =
+                Some(PendingLine { place, fragments: vec![(text.to_owned(), width)], is_relayed: is_relayed(raw) });
             self.try_complete_pending();
         } else if let Some(pending) = self.pending.as_mut().filter(|_| width <= MAX_WIDTH) {
             pending.fragments.push((text.into_owned(), width));
@@ -173,7 +182,7 @@ impl LogReader {
 
     /// Parses the pending line if it now ends with a mark.
     fn try_complete_pending(&mut self) {
-        let Some(PendingLine { place, fragments }) = &self.pending else { return };
+        let Some(PendingLine { place, fragments, .. }) = &self.pending else { return };
         let place = *place;
         // The last fragment can complete a mark only if its last word contains `#`, or if it is a single word.
         let last = fragments.last().map_or("", |(text, _)| text.trim_end());
@@ -223,9 +232,10 @@ impl LogReader {
 
     /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the rest.
     fn abandon_pending(&mut self) {
-        let Some(PendingLine { place, fragments }) = self.pending.take() else { return };
+        let Some(PendingLine { place, mut fragments, is_relayed }) = self.pending.take() else { return };
         self.skipped += fragments.len() - 1;
-        self.parse_unmarked(place, &fragments[0].0);
+        let (text, _) = fragments.swap_remove(0);
+        if is_relayed { self.relayed.push((place, text)) } else { self.parse_unmarked(place, &text) }
     }
 
     fn parse_unmarked(&mut self, place: FilePlace, text: &str) {

@@ -44,6 +44,12 @@ fn prefix_len(line: &str) -> usize {
     (0..line.len()).filter(is_unquoted).find(is_line_start).unwrap_or(0)
 }
 
+/// Returns whether the line has Compose's prefix for the `lab` container, which repeats the lines of restarted nodes.
+pub(super) fn is_relayed(line: &str) -> bool {
+    line.split_once('|')
+        .is_some_and(|(prefix, _)| without_colors(prefix).trim_start_matches('\u{feff}').trim() == "lab")
+}
+
 /// Returns whether a second log line begins within `text`.
 pub fn contains_second_line(text: &str) -> bool {
     text.find(' ').is_some_and(|end| prefix_len(&text[end..]) > 0)

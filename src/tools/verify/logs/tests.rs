@@ -32,6 +32,20 @@ fn events(logs: &Logs) -> Vec<String> {
 }
 
 #[test]
+fn unmarked_copies_from_the_lab_container_do_not_affect_the_order() {
+    let restart = "12:00:20.000 node_1 t1  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
+    let lines = [START, HEARTBEAT, restart, &HEARTBEAT.replace("09.", "21."), &HEARTBEAT.replace("09.", "23.")];
+    let expected = events(&read(&[&lines.join("\n")]));
+    assert_eq!(expected, lines);
+    for position in 0..=4 {
+        // Only the `lab` container has the last line.
+        let mut file: Vec<String> = lines[..4].iter().map(|line| format!("node_1  | {line}\n")).collect();
+        file.splice(position..position, lines[2..].iter().map(|line| format!("lab     | {line}\n")));
+        assert_eq!(events(&read(&[&file.concat()])), expected, "copies at line {position}");
+    }
+}
+
+#[test]
 fn other_output_is_skipped() {
     let text = format!(
         "Attaching to node_1\n\nclient | ok 2@1 \"a | b\"\nnode_1 exited\nok 3@1 \"{HEARTBEAT}\"\n\x1b[\n{HEARTBEAT}\n"
