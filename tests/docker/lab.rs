@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-const PROJECT: &str = "raft-lab-test";
+pub const PROJECT: &str = "raft-lab-test";
 pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
 pub const FIVE: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
 /// The first published port. It is above the ports of `tests/nodes`, which may run at the same time.

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use lab::{FIVE, HTTP, LIMIT, Lab, NODES};
+use lab::{FIVE, HTTP, LIMIT, Lab, NODES, PROJECT};
 use lab::{build, compose, compose_of, compose_with_real_timers, docker, in_shell, output, said, until};
 
 /// The nodes other than `node`.
@@ -74,6 +74,7 @@ fn the_labs_runs() {
     lab.client(&["--version"]);
     drop(lab);
     up.wait().unwrap();
+    assert_eq!(shown(&["run.log"]), 0, "`up` shows the report of `verify`");
 }
 
 /// The saved log output passes README's command, and contains these runs.
@@ -81,7 +82,9 @@ fn verified(log: &str, runs: &[&str]) {
     let folder = env!("CARGO_TARGET_TMPDIR");
     fs::write(Path::new(folder).join("run.log"), log).unwrap_or_else(|error| panic!("{error}"));
     let command = include_str!("../../README.md").lines().find(|line| line.ends_with(" client verify run.log"));
-    let verified = in_shell(command.expect("README checks a saved log"), folder);
+    // BuildKit puts these labels on the image. The classic builder, which these tests use, does not.
+    let run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
+    let verified = in_shell(&command.expect("README checks a saved log").replace("docker run", &run), folder);
     let report = String::from_utf8_lossy(&verified.stdout);
     assert!(verified.status.success(), "{report}\n{verified:?}");
     for run in runs {
@@ -181,7 +184,7 @@ fn a_file_of_the_user() {
     let missed = verify("");
     let why = String::from_utf8_lossy(&missed.stderr);
     let flags = why.split_once("This is a container").and_then(|(_, help)| help.split_once(" run --rm "));
-    let flags = flags.and_then(|(_, flags)| flags.split_once(" client ")).unwrap_or_else(|| panic!("{why}")).0;
+    let flags = flags.and_then(|(_, flags)| flags.split_once(" raft-lab client ")).unwrap_or_else(|| panic!("{why}")).0;
     let judged = verify(flags);
     assert!(String::from_utf8_lossy(&judged.stdout).contains("two-votes.log: FAIL: "), "{flags}: {judged:?}");
 }
