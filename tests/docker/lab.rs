@@ -80,6 +80,10 @@ pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
     command
 }
 
+pub fn is_compose_1() -> bool {
+    said(&mut compose(&["version", "--short"])).starts_with("1.")
+}
+
 /// Builds the image, once, with the builder of `.ci/run`: so its steps are done.
 pub fn build() {
     static BUILT: OnceLock<()> = OnceLock::new();

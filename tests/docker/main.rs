@@ -5,6 +5,7 @@
 //! of a cluster follow each other. Each wait is for an event, with a limit that only a broken cluster reaches.
 
 mod lab;
+mod readme;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -36,7 +37,9 @@ fn play(nodes: &'static [&'static str], stories: &[fn(&Lab)]) {
 #[test]
 #[ignore = "needs Docker"]
 fn the_labs_runs() {
-    let lab = Lab::start(compose_with_real_timers(3, &["up", "-d"]));
+    let mut start = readme::compose("up --build");
+    start.arg("-d");
+    let lab = Lab::start(start);
     assert_eq!(lab.demo_ended(), "0");
     typical_run(&lab);
     for container in ["node_1", "lab", "web"] {
@@ -63,10 +66,10 @@ fn the_labs_runs() {
         }
     }
     // Compose 1 attaches to a restarted container only after its start, so it may miss the first lines.
-    let is_compose_1 = said(&mut compose(&["version", "--short"])).starts_with("1.");
+    let is_compose_1 = lab::is_compose_1();
     assert!(is_compose_1 || shown(&[" START ", "log through"]) >= 3, "`up` shows each restart");
     assert_eq!(shown(&["lab ", " HEARTBEAT "]) == 0, is_compose_1, "Compose 1 needs no repeated lines");
-    verified(&said(&mut compose_of(5, &["logs", "--no-color"])), &["typical run", "dead leader", "dead follower"]);
+    verified(&said(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
     // Without its command and without any node, `lab` is still there.
     docker(&[&["container", "stop"], &NODES[..]].concat());
     let kill = "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
@@ -81,10 +84,9 @@ fn the_labs_runs() {
 fn verified(log: &str, runs: &[&str]) {
     let folder = env!("CARGO_TARGET_TMPDIR");
     fs::write(Path::new(folder).join("run.log"), log).unwrap_or_else(|error| panic!("{error}"));
-    let command = include_str!("../../README.md").lines().find(|line| line.ends_with(" client verify run.log"));
     // BuildKit puts these labels on the image. The classic builder, which these tests use, does not.
     let run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
-    let verified = in_shell(&command.expect("README checks a saved log").replace("docker run", &run), folder);
+    let verified = in_shell(&readme::command("client verify").replace("docker run", &run), folder);
     let report = String::from_utf8_lossy(&verified.stdout);
     assert!(verified.status.success(), "{report}\n{verified:?}");
     for run in runs {
@@ -107,6 +109,7 @@ fn three_nodes() {
             a_taken_port_costs_the_web_service_alone,
             down_keeps_the_log_and_down_v_does_not,
             the_four_runs_of_readme,
+            readme::first_steps_with_plain_raft,
         ],
     );
 }
@@ -446,13 +449,10 @@ fn a_wiped_volume_is_readmitted(lab: &Lab) {
 /// With the commands of README. The nodes have other timers here, and `scenario` must be told.
 fn the_four_runs_of_readme(_: &Lab) {
     said(&mut compose(&["up", "-d", "lab"]));
-    let readme = include_str!("../../README.md");
-    let play = readme.lines().find(|line| line.ends_with(" four-runs")).expect("README plays the four runs");
+    let play = readme::command("four-runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
     let played = in_shell(&format!("{} {timers}", play.replace(" -it ", " ")), "");
     assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
-    let save = "docker compose --profile five logs --no-color > run.log";
-    assert!(readme.contains(&format!("{play}\n{save}\n")));
     // Without colour codes, as client/docs/verify.md has it.
     let filter =
         include_str!("../../client/docs/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));

@@ -1,0 +1,59 @@
+//! Runs the commands of README.md as they are written there.
+
+use std::process::Command;
+
+use crate::lab::{Lab, NODES, compose_with_real_timers, docker, is_compose_1, said, until};
+
+const README: &str = include_str!("../../README.md");
+/// The number of lines that fit on the first screen.
+const FIRST_SCREEN: usize = 25;
+
+/// Returns the commands that stand on a line of their own, below their captions.
+fn commands(lines: usize) -> impl Iterator<Item = &'static str> {
+    README.lines().take(lines).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
+}
+
+/// Returns the first command that contains `part`.
+pub fn command(part: &str) -> &'static str {
+    commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
+}
+
+/// Returns the Compose command that contains `part`, with the tests' project name and ports, and without a redirection.
+pub fn compose(part: &str) -> Command {
+    let (variables, arguments) = command(part).split_once("docker compose ").expect("a Compose command");
+    let mut compose =
+        compose_with_real_timers(3, &Vec::from_iter(arguments.split(' ').take_while(|word| *word != ">")));
+    // The image was built with the classic builder, so `--build` finds all steps in its cache.
+    compose.env("DOCKER_BUILDKIT", "0").envs(variables.split(' ').filter_map(|variable| variable.split_once('=')));
+    compose
+}
+
+fn run(part: &str) -> String {
+    said(Command::new("sh").args(["-c", command(part)]))
+}
+
+#[test]
+fn first_screen_has_the_basic_commands() {
+    let basic = ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
+    assert_eq!(Vec::from_iter(commands(FIRST_SCREEN)), basic.map(command));
+    assert_eq!(README.lines().take(FIRST_SCREEN).find(|line| line.chars().count() > 80), None);
+}
+
+/// Runs the first screen's commands on plain Raft, and removes the containers.
+pub fn first_steps_with_plain_raft(lab: &Lab) {
+    let mut up = compose("PRE_VOTE=off");
+    said(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
+    assert!(run("client append").starts_with("ok "));
+    lab.settled(&NODES);
+    run("container stop");
+    run("container start");
+    assert!(run("client log").contains(" \"hello\"\n"));
+    lab.settled(&NODES);
+    assert!(run("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
+    if !is_compose_1() {
+        until("`lab` repeats the restarted node", || docker(&["logs", "lab"]).contains(" COMMIT ").then_some(()));
+    }
+    let output = said(&mut compose("logs"));
+    assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
+    said(&mut compose("down"));
+}
