@@ -9,9 +9,8 @@ use raft_lab::types::NodeId;
 
 use super::shell::this_program;
 
-/// How to mount the user's files, for any command.
-const MOUNT_HINT: &str = "To mount the current directory: docker run --rm -l com.docker.compose.project \
-                          -v \"${PWD}:/w\" -w /w raft-lab client …";
+/// How to mount the user's files, for any command. Unlike `docker run`, it also connects to the cluster's network.
+const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
 /// On Linux a mounted file keeps its owner.
 const USER_HINT: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 

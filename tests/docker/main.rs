@@ -187,7 +187,7 @@ fn a_file_of_the_user() {
     let missed = verify("");
     let why = String::from_utf8_lossy(&missed.stderr);
     let flags = why.split_once("This is a container").and_then(|(_, help)| help.split_once(" run --rm "));
-    let flags = flags.and_then(|(_, flags)| flags.split_once(" raft-lab client ")).unwrap_or_else(|| panic!("{why}")).0;
+    let flags = flags.and_then(|(_, flags)| flags.split_once(" client ")).unwrap_or_else(|| panic!("{why}")).0;
     let judged = verify(flags);
     assert!(String::from_utf8_lossy(&judged.stdout).contains("two-votes.log: FAIL: "), "{flags}: {judged:?}");
 }

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use crate::common::played::{command, failed};
+
 #[test]
 fn the_services_volumes_and_variables_of_compose() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
@@ -46,4 +48,10 @@ fn the_image_of_the_exam() {
     for line in ["WORKDIR /files", "ENTRYPOINT [\"client\", \"exam\"]", "CMD [\".\"]", "USER exam"] {
         assert!(text.lines().any(|found| found == line), "no {line}");
     }
+}
+
+#[test]
+fn mount_hint_suggests_compose_run() {
+    let output = command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
+    failed(&output, 2, &["docker compose run --rm -v "]);
 }
