@@ -36,7 +36,7 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
 
 /// The version of the checks. Add 1 with each change that can give a file another result.
-const EXAM_VERSION: u32 = 4;
+const EXAM_VERSION: u32 = 5;
 const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_csv };
 const PAGE_FILE: OutputKind =
     OutputKind { flag: "--save", name: "a page of client exam", matches: browser::is_standalone_page };

@@ -187,8 +187,8 @@ pub fn mid_round(world: &mut World) -> CheckResult {
 fn advance_to(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> {
     trial.add_claim("see leader 1")?;
     if let RoundPhase::BeforeFirst = phase {
-        let (interval, last) =
-            (trial.heartbeat_interval(), trial.calls(0.0, Exchange::is_heartbeat).last().map_or(0.0, |call| call.at));
+        let interval = trial.longest_heartbeat_gap().unwrap_or_else(|| trial.heartbeat_interval());
+        let last = trial.calls(0.0, Exchange::is_heartbeat).last().map_or(0.0, |call| call.at);
         let remaining = last + interval - trial.now() - HEARTBEAT_LEAD_TIME;
         trial.sleep(remaining.max(0.0))?;
         return Ok(true);

@@ -19,6 +19,8 @@ use crate::exam::student::world::{Halt, Limits, World};
 pub const ELECTION_LIMIT: f64 = 30.0;
 /// How many seconds may pass before the first election. The lab says 10, but a longer timeout is allowed.
 const FIRST_ELECTION_LIMIT: f64 = 45.0;
+/// The lab's time between two heartbeats, in seconds.
+const LAB_HEARTBEAT_INTERVAL: f64 = 2.0;
 /// The string that each node must print.
 pub const TEST_STRING: &str = "SET 5";
 
@@ -214,12 +216,16 @@ impl<'a> Trial<'a> {
         self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
-    /// The longest measured time between two heartbeats, in seconds. After only a few heartbeats it is at least 5 s,
+    /// An upper bound for the time between two heartbeats, in seconds. After only a few heartbeats it is at least 5 s,
     /// the longest time in the lab's templates, because a new string can bring a heartbeat early.
     pub fn heartbeat_interval(&self) -> f64 {
-        let gaps = self.heartbeat_gaps();
-        let longest = gaps.iter().rev().take(10).copied().fold(0.0, f64::max);
-        if gaps.len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION_LIMIT / 2.0)
+        let longest = self.longest_heartbeat_gap().unwrap_or_default();
+        if self.heartbeat_gaps().len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION_LIMIT / 2.0)
+    }
+
+    /// The longest of the last ten times between two heartbeats.
+    pub fn longest_heartbeat_gap(&self) -> Option<f64> {
+        self.heartbeat_gaps().into_iter().rev().take(10).reduce(f64::max)
     }
 
     /// The times between heartbeats to the same node in the last 40 s.
@@ -236,17 +242,24 @@ impl<'a> Trial<'a> {
 
     /// Waits for a moment between two rounds of heartbeats. Only the check `mid-round` appends during a round.
     pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
-        let interval = self.heartbeat_interval();
-        let since_heartbeat = |trial: &Trial| {
-            trial.calls(trial.now() - interval, Exchange::is_heartbeat).last().map(|call| trial.now() - call.at)
-        };
-        for _ in 0..20 {
-            if since_heartbeat(self).is_some_and(|age| (0.2 * interval..0.6 * interval).contains(&age)) {
+        for _ in 0..50 {
+            if self.is_between_heartbeats() {
                 break;
             }
-            self.sleep(0.1 * interval)?;
+            self.sleep(0.1 * self.heartbeat_interval().min(LAB_HEARTBEAT_INTERVAL))?;
         }
         Ok(())
+    }
+
+    /// Whether the last round of heartbeats is over, and the next one is not due soon. This needs a measured interval:
+    /// with one that is too long, the moment may be just before the next round. A gap may be too long because its
+    /// follower was stopped, so the lab's interval is the limit.
+    fn is_between_heartbeats(&self) -> bool {
+        let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(LAB_HEARTBEAT_INTERVAL)) else {
+            return false;
+        };
+        let last = self.calls(self.now() - interval, Exchange::is_heartbeat).pop();
+        last.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
     /// Ends the check without a verdict if no call since then shows this string, but a call that the lab does not have

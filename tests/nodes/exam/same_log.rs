@@ -1,6 +1,6 @@
 //! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
 
-use super::{GOOD, Variant, changed, good, judge};
+use super::{GOOD, Variant, changed, good, judge, variant};
 use crate::common::sample::{sample, seed};
 
 /// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
@@ -55,4 +55,18 @@ fn a_follower_that_drops_a_string_is_caught() {
 #[ignore = "long, needs python3"]
 fn a_string_is_found_in_each_kind_of_log() {
     nodes_are_told_apart(&sample(LOGS[1..].to_vec(), 2, seed()));
+}
+
+/// The node loses a string only if no heartbeat comes between the two appends. Some of these timeouts make a heartbeat
+/// due at the moment when the check is ready to append.
+#[test]
+#[ignore = "needs python3"]
+fn the_verdict_does_not_depend_on_the_time_of_the_election() {
+    let broken = variant("second_replaces_first");
+    let nodes = [("early", 6.94), ("exact", 6.98), ("late", 7.02)].map(|(name, timeout)| {
+        let code = broken.code.replace("random.uniform(*ELECTION_TIMEOUT)", &format!("{timeout} + (self.id < 3)"));
+        Variant { code, name, ..broken.clone() }
+    });
+    let verdicts = judge(&nodes, &["same-log"], "");
+    assert_eq!(verdicts.with("FAIL").len(), nodes.len(), "{}", verdicts.report);
 }

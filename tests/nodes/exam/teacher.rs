@@ -96,7 +96,7 @@ fn a_renamed_file_is_tested_and_an_archive_has_a_row() {
     }
     write(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
     let (report, _) = judged(&dir, "-", "wrong.py.txt");
-    assert!(report.starts_with("Exam 4 ") && report.contains(" play wrong.py.txt story."), "{report}");
+    assert!(report.starts_with("Exam 5 ") && report.contains(" play wrong.py.txt story."), "{report}");
 }
 
 #[test]
