@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::names::{Mix, Names};
-use super::situation::{Node, Situation};
+use super::cluster_state::{Node, Situation};
+use super::hashing::{Mix, Names};
 use crate::types::{Entry, EntryId, NodeId, Role, Term};
 use crate::verify::property::Property;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{Raft, State};
 use crate::event::PeerState;
-use crate::play::search::names::{Mix, Names};
+use crate::play::search::hashing::{Mix, Names};
 use crate::play::search::nodes;
 use crate::raft::progress::Mode;
 use crate::types::{NodeId, Term};

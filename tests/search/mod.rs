@@ -9,19 +9,19 @@
 //! - An answer that nobody waits for any more is left out, and so is a message that is there already.
 //! - A situation with the same nodes as an earlier one, and no more messages, can do nothing new.
 
+mod bfs;
+mod cluster_state;
+pub mod hashing;
 mod history;
-pub mod names;
-mod situation;
-mod walk;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
+use bfs::{Bounds, search};
+use cluster_state::{Envelope, Move, Situation};
 use history::History;
-use situation::{Envelope, Move, Situation};
-use walk::{Bounds, search};
 
 use super::instruction::Instruction;
 use super::judge;
@@ -97,7 +97,7 @@ pub fn nodes(story: &str) -> Vec<Raft> {
     cluster.nodes.into_values().filter_map(|node| node.raft).collect()
 }
 
-/// The search has nodes of its own (`situation`), which must do what those of a story do. And it looks for broken
+/// The search has nodes of its own (`cluster_state`), which must do what those of a story do. And it looks for broken
 /// promises itself (`history`): it must miss none that the judge finds.
 #[test]
 fn the_search_moves_and_judges_as_a_story_does() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::names::{Mix, Names};
+use super::hashing::{Mix, Names};
 use crate::event::{Event, PeerState, Reason};
 use crate::play::Direction;
 use crate::play::bugs::Bug;

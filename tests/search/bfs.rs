@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use super::cluster_state::{Envelope, Move, Situation};
+use super::hashing::{Mix, Names};
 use super::history::History;
-use super::names::{Mix, Names};
-use super::situation::{Envelope, Move, Situation};
 use crate::play::claims::{Claim, Finding};
 use crate::play::entries::Entries;
 use crate::play::instruction::Instruction;
