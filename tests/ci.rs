@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// The programs that the scripts use before they build anything.
-const REAL: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
-const RECORDED: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
+const REAL_PROGRAMS: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
+const STUBBED_PROGRAMS: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
 /// Runs a copy of `.ci/run`, which must fail. Returns its output, and the recorded calls.
 fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
@@ -21,42 +21,42 @@ fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
     let prepare = format!(
         r#"cp -r "$0/.ci" . && for name in {real}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
         printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,
-        real = REAL.join(" ")
+        real = REAL_PROGRAMS.join(" ")
     );
     let prepared = Command::new("bash").args(["-c", &prepare, env!("CARGO_MANIFEST_DIR")]).current_dir(&root).status();
     assert!(prepared.unwrap().success());
-    RECORDED.iter().for_each(|name| symlink("../record", bin.join(name)).unwrap());
+    STUBBED_PROGRAMS.iter().for_each(|name| symlink("../record", bin.join(name)).unwrap());
 
     let mut run = Command::new(root.join(".ci/run"));
     let output = run.args(arguments).env_clear().env("PATH", &bin).env("CI", ci).output().unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(printed.contains("step \"setup\" failed") && printed.ends_with("\n0 passed, 1 failed\n"), "{printed}");
-    (printed, fs::read_to_string(root.join("calls")).unwrap())
+    assert!(stdout.contains("step \"setup\" failed") && stdout.ends_with("\n0 passed, 1 failed\n"), "{stdout}");
+    (stdout, fs::read_to_string(root.join("calls")).unwrap())
 }
 
 #[test]
 fn run_lists_all_missing_tools_and_changes_nothing() {
-    let (printed, calls) = run_without_tools("false", &[]);
+    let (stdout, calls) = run_without_tools("false", &[]);
     for part in ["apt-get install", " chromium-driver ", " mypy ", " docker-compose\n", "Compose 2", "start docker"] {
-        assert!(printed.contains(part), "no {part:?} in\n{printed}");
+        assert!(stdout.contains(part), "no {part:?} in\n{stdout}");
     }
-    assert!(!printed.contains("docker.io"), "Docker is installed:\n{printed}");
+    assert!(!stdout.contains("docker.io"), "Docker is installed:\n{stdout}");
     let is_query = |call: &str| call.ends_with("version") || call == "docker info";
     assert!(calls.lines().all(is_query), "{calls}");
 }
 
 #[test]
 fn run_installs_missing_tools_in_ci() {
-    let (printed, calls) = run_without_tools("true", &[]);
+    let (stdout, calls) = run_without_tools("true", &[]);
     let installs = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
     assert!(calls.lines().any(installs), "{calls}");
-    assert!(printed.contains("starting dockerd"), "{printed}");
+    assert!(stdout.contains("starting dockerd"), "{stdout}");
 }
 
 #[test]
 fn full_run_requires_the_wasm_target() {
-    let (printed, _) = run_without_tools("false", &["--full"]);
-    let names_target = |line: &str| line.contains("rustup target add") && line.contains("wasm32-wasip1");
-    assert!(printed.lines().any(names_target), "{printed}");
+    let (stdout, _) = run_without_tools("false", &["--full"]);
+    let mentions_target = |line: &str| line.contains("rustup target add") && line.contains("wasm32-wasip1");
+    assert!(stdout.lines().any(mentions_target), "{stdout}");
 }

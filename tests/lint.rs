@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const LIST: &str = ".ci/lint-exclude.txt";
-const EXCLUDED: &str = include_str!("../.ci/lint-exclude.txt");
+const EXCLUDE_LIST_PATH: &str = ".ci/lint-exclude.txt";
+const EXCLUDE_LIST: &str = include_str!("../.ci/lint-exclude.txt");
 
 const TYPED_JS: &str = "/** @param {number[]} [terms] */\nconst last = (terms) => terms?.at(-1) ?? 0;\nlast();\n";
 const UNTYPED_JS: &str = "const last = (terms) => terms.at(-1);\nlast([]);\n";
@@ -34,7 +34,7 @@ impl Project {
         let project = Project(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("lint-{name}")));
         let _ = fs::remove_dir_all(&project.0);
         fs::create_dir_all(project.0.join("src")).unwrap();
-        for path in EXCLUDED.lines().chain([".ci/lint", ".ci/eslintrc.json", LIST]) {
+        for path in EXCLUDE_LIST.lines().chain([".ci/lint", ".ci/eslintrc.json", EXCLUDE_LIST_PATH]) {
             project.write(path, &fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap());
         }
         project
@@ -48,7 +48,7 @@ impl Project {
 
     /// Runs the check. It must end with this exit code, and print each of these texts.
     #[track_caller]
-    fn expect(&self, code: i32, texts: &[&str]) {
+    fn assert_lint_result(&self, code: i32, texts: &[&str]) {
         let output = Command::new("bash").arg(self.0.join(".ci/lint")).output().unwrap();
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(code), "{printed}");
@@ -68,7 +68,7 @@ fn typed_sources_and_untyped_tests_pass() {
     // A browser test runs a script as the body of a function.
     project.write("tests/nodes/new.js", &format!("{UNTYPED_JS}return 1;\n"));
     project.write("tests/nodes/terms.py", UNTYPED_PY);
-    project.expect(
+    project.assert_lint_result(
         0,
         &[
             "eslint, new files in .ci src client: 2",
@@ -89,20 +89,20 @@ fn each_tool_reports_a_new_file() {
     project.write("tests/new.js", "const unused = 1;\n");
     project.write("tests/unused.py", "\"\"\"Nothing.\"\"\"\nimport os\n");
     let findings = ["no-debugger", "no-unused-vars", "implicitly has an 'any' type", "unused-import", "no-untyped-def"];
-    project.expect(1, &[&findings[..], &["5 checks have failed"]].concat());
+    project.assert_lint_result(1, &[&findings[..], &["5 checks have failed"]].concat());
 }
 
 #[test]
 #[ignore = "needs eslint, tsc, pylint and mypy"]
-fn the_list_of_excluded_files_only_gets_shorter() {
+fn exclude_list_may_only_shrink() {
     let project = Project::new("list");
     project.write("client/new.js", UNTYPED_JS);
-    project.write(LIST, &format!("{EXCLUDED}client/new.js\n"));
-    project.expect(2, &["has grown"]);
-    let (first, rest) = EXCLUDED.split_once('\n').unwrap();
-    project.write(LIST, rest);
-    project.expect(2, &["set excluded="]);
-    project.write(LIST, EXCLUDED);
+    project.write(EXCLUDE_LIST_PATH, &format!("{EXCLUDE_LIST}client/new.js\n"));
+    project.assert_lint_result(2, &["has grown"]);
+    let (first, rest) = EXCLUDE_LIST.split_once('\n').unwrap();
+    project.write(EXCLUDE_LIST_PATH, rest);
+    project.assert_lint_result(2, &["set excluded="]);
+    project.write(EXCLUDE_LIST_PATH, EXCLUDE_LIST);
     fs::remove_file(project.0.join(first)).unwrap();
-    project.expect(2, &[&format!("{first} does not exist")]);
+    project.assert_lint_result(2, &[&format!("{first} does not exist")]);
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const RELEASE: &str = "ff83e3a";
+const RELEASE_COMMIT: &str = "ff83e3a";
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Runs a command that must succeed, and returns its standard output.
@@ -24,7 +24,7 @@ fn released_client_works_with_current_library() {
     let _ = fs::remove_dir_all(&package);
     fs::create_dir_all(&package).unwrap();
     run(Command::new("git")
-        .args(["archive", RELEASE, "client", "-o"])
+        .args(["archive", RELEASE_COMMIT, "client", "-o"])
         .arg(package.join("client.tar"))
         .current_dir(ROOT));
     run(Command::new("tar").args(["-xf", "client.tar"]).current_dir(&package));

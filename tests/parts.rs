@@ -10,15 +10,15 @@ struct Build(PathBuf);
 
 impl Build {
     /// The programs and the tests that the features allow must compile without a warning.
-    fn new(name: &str, features: &str, deleted: &[&str]) -> Build {
+    fn new(name: &str, features: &str, deleted_dirs: &[&str]) -> Build {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
         for path in "Cargo.toml Cargo.lock src client tests .ci docker-compose.yml Dockerfile README.md".split(' ') {
-            copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path), &root.join(path));
+            copy_recursively(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path), &root.join(path));
         }
-        for folder in deleted {
-            fs::remove_dir_all(root.join(folder)).unwrap();
+        for dir in deleted_dirs {
+            fs::remove_dir_all(root.join(dir)).unwrap();
         }
         for command in ["build", "check --tests"] {
             let mut cargo = Command::new(env!("CARGO"));
@@ -36,11 +36,11 @@ impl Build {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_recursively(from: &Path, to: &Path) {
     if from.is_dir() {
         fs::create_dir(to).unwrap();
         for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-            copy(&entry.path(), &to.join(entry.file_name()));
+            copy_recursively(&entry.path(), &to.join(entry.file_name()));
         }
     } else {
         fs::copy(from, to).unwrap();
@@ -49,20 +49,20 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 #[ignore = "long"]
-fn the_node_builds_without_the_client() {
+fn node_builds_without_client() {
     let output = Build::new("node", "", &["client", "src/tools"]).run("node", "--version");
     assert!(output.status.success() && output.stdout.starts_with(b"node (raft-lab)"), "{output:?}");
 }
 
 #[test]
 #[ignore = "long"]
-fn the_client_builds_without_the_exam() {
+fn client_builds_without_exam() {
     let build = Build::new("client", "client", &["client/exam"]);
     let output = build.run("client", "scenario typical-run");
     assert!(output.status.success(), "{output:?}");
     for arguments in ["exam node.py", "play node.py", "cluster node.py", "play --check links.txt"] {
         let output = build.run("client", arguments);
-        let names_the_feature = String::from_utf8_lossy(&output.stderr).contains("--features exam");
-        assert!(output.status.code() == Some(2) && names_the_feature, "{arguments}: {output:?}");
+        let mentions_feature = String::from_utf8_lossy(&output.stderr).contains("--features exam");
+        assert!(output.status.code() == Some(2) && mentions_feature, "{arguments}: {output:?}");
     }
 }

@@ -43,25 +43,25 @@ fn paths_are_routed_or_rejected() {
 /// these bodies before it asks one.
 #[test]
 fn mutated_requests_never_panic() {
-    let seeds = [
+    let templates = [
         "GET /keys/a%2Fb?consistency=local HTTP/1.1\r\nHost: [::1]:8080\r\n\r\n",
         "HEAD http://localhost:1/admin/status/explain HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost:1\r\n\r\n",
         "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n{",
     ];
-    let (api, mut random) = (api(), Random::from_seed(9110));
-    let mut seen = std::collections::BTreeMap::new();
+    let (api, mut rng) = (api(), Random::from_seed(9110));
+    let mut status_counts = std::collections::BTreeMap::new();
     for _ in 0..20_000 {
-        let mut bytes = seeds[random.below(3) as usize].as_bytes().to_vec();
-        for _ in 0..random.below(3) {
-            let at = random.below(bytes.len() as u64) as usize;
-            let special = b"%/?:[]@\xc3\xa9a"[random.below(10) as usize];
-            match random.below(3) {
-                0 => bytes.insert(at, special),
-                1 => bytes[at] = special,
-                _ => _ = bytes.remove(at),
+        let mut bytes = templates[rng.below(3) as usize].as_bytes().to_vec();
+        for _ in 0..rng.below(3) {
+            let index = rng.below(bytes.len() as u64) as usize;
+            let special = b"%/?:[]@\xc3\xa9a"[rng.below(10) as usize];
+            match rng.below(3) {
+                0 => bytes.insert(index, special),
+                1 => bytes[index] = special,
+                _ => _ = bytes.remove(index),
             }
         }
-        let end = bytes.windows(4).position(|end| end == b"\r\n\r\n").map_or(0, |at| at + 4);
+        let end = bytes.windows(4).position(|end| end == b"\r\n\r\n").map_or(0, |index| index + 4);
         if let Ok(head) = parse_head(&bytes[..end]) {
             let response = match api.admit(&head) {
                 Err(response) => response,
@@ -69,10 +69,10 @@ fn mutated_requests_never_panic() {
                 Ok(_) => Response::new(200, "{}".to_string()),
             };
             assert!(Json::parse(&response.body).is_ok(), "{head:?}: {}", response.body);
-            *seen.entry(response.status).or_insert(0) += 1;
+            *status_counts.entry(response.status).or_insert(0) += 1;
         }
     }
     for status in [200, 400, 403, 404, 415, 421] {
-        assert!(seen.contains_key(&status), "no request came to {status}: {seen:?}");
+        assert!(status_counts.contains_key(&status), "no request came to {status}: {status_counts:?}");
     }
 }

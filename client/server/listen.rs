@@ -30,23 +30,23 @@ pub fn listen(
     address: IpAddr,
 ) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
     let max_base_port = u64::from(u16::MAX) + 1 - nodes.len() as u64;
-    let chosen = arguments.number("--http-base", 1, max_base_port)?;
-    let mut base = chosen.unwrap_or(u64::from(DEFAULT_BASE_PORT));
+    let requested_base = arguments.number("--http-base", 1, max_base_port)?;
+    let mut base = requested_base.unwrap_or(u64::from(DEFAULT_BASE_PORT));
     loop {
         match listen_from(&nodes, base, address) {
             // The user has not chosen these ports, so others will do.
             Err(Failure::Failed(_))
-                if chosen.is_none() && base < u64::from(DEFAULT_BASE_PORT) + 10 * FALLBACK_BASE_PORTS =>
+                if requested_base.is_none() && base < u64::from(DEFAULT_BASE_PORT) + 10 * FALLBACK_BASE_PORTS =>
             {
                 base += 10
             }
-            bound => return bound,
+            result => return result,
         }
     }
 }
 
 fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
-    let bound = nodes.iter().zip(base..).map(|(node, port)| {
+    let listeners = nodes.iter().zip(base..).map(|(node, port)| {
         // `number` has checked that all of them are ports.
         let socket = SocketAddr::new(address, port as u16);
         let listener = TcpListener::bind(socket).map_err(|error| {
@@ -63,17 +63,17 @@ fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(Node
         });
         Ok((*node, listener?))
     });
-    bound.collect()
+    listeners.collect()
 }
 
 /// The names of `--host`.
 pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
-    let value = arguments.value("--host").map(|names| names.split(',').collect::<Vec<_>>()).unwrap_or_default();
-    if value.len() > MAX_HOSTS {
-        return Err(Failure::Usage(format!("--host: expected at most {MAX_HOSTS} names, got {}", value.len())));
+    let names = arguments.value("--host").map(|value| value.split(',').collect::<Vec<_>>()).unwrap_or_default();
+    if names.len() > MAX_HOSTS {
+        return Err(Failure::Usage(format!("--host: expected at most {MAX_HOSTS} names, got {}", names.len())));
     }
-    match value.iter().find(|name| check_address(&format!("{name}:80")).is_err()) {
-        None => Ok(value.into_iter().map(str::to_string).collect()),
+    match names.iter().find(|name| check_address(&format!("{name}:80")).is_err()) {
+        None => Ok(names.into_iter().map(str::to_string).collect()),
         Some(name) => {
             Err(Failure::Usage(format!("--host: expected names without a port, like lab.example, got {name:?}")))
         }

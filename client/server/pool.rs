@@ -47,9 +47,9 @@ impl<T> Pool<T> {
 impl WriterPool {
     /// Makes a change in an idle session, or in a new one. Returns the id of its entry, or `None` if the store has
     /// forgotten that. An error also says whether the change may still be made.
-    pub fn write(&self, options: &Options, whom: Whom, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
-        let idle = self.take(|writer| writer.is_for(options, whom));
-        let mut writer = idle.unwrap_or_else(|| Writer::independent(options, whom));
+    pub fn write(&self, options: &Options, target: Whom, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
+        let idle = self.take(|writer| writer.is_for(options, target));
+        let mut writer = idle.unwrap_or_else(|| Writer::independent(options, target));
         // After a failure the session is not used again: its next number would have to wait for this one.
         let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
         self.put(writer);
@@ -63,9 +63,9 @@ mod tests {
 
     #[test]
     fn full_pool_evicts_least_recently_used() {
-        let idle = Pool::default();
-        (0..=MAX_IDLE).for_each(|item| idle.put(item));
-        assert_eq!(*idle.0.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
-        assert_eq!(idle.take(|item| *item < 5), Some(4));
+        let pool = Pool::default();
+        (0..=MAX_IDLE).for_each(|item| pool.put(item));
+        assert_eq!(*pool.0.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
+        assert_eq!(pool.take(|item| *item < 5), Some(4));
     }
 }

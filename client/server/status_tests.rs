@@ -16,7 +16,7 @@ const ISOLATED: &str = "status node=node_1 role=pre-candidate term=8 leader=none
     progress=none heard=never size=3 uptime=12.0 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=0 sent-bytes=0 queue=0";
 
-fn status(line: &str) -> NodeStatus {
+fn parse_status(line: &str) -> NodeStatus {
     match Answer::decode(line) {
         Ok(Answer::Status(status)) => *status,
         other => panic!("{other:?}"),
@@ -31,8 +31,8 @@ fn render(status: &NodeStatus) -> (String, Vec<(String, String)>) {
         election_timeout: Duration::from_secs(6),
         cluster: &cluster,
     };
-    let explanation = view.fields().map(|field| (field.name, field.explanation));
-    (view.json().to_string(), explanation.collect())
+    let explanations = view.fields().map(|field| (field.name, field.explanation));
+    (view.json().to_string(), explanations.collect())
 }
 
 fn explanation(status: &NodeStatus, name: &str) -> String {
@@ -48,7 +48,7 @@ fn explanation(status: &NodeStatus, name: &str) -> String {
 fn field_names_and_order_match_the_assignment() {
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(
-        render(&status(LEADER)).0,
+        render(&parse_status(LEADER)).0,
         format!(
             "{{\"version\":\"{version}\",\"revision\":\"deprecated\",\"self\":\"node_2:1234\",\"state\":2,\
              \"leader\":\"node_2:1234\",\"has_quorum\":true,\"partner_nodes_count\":2,\
@@ -60,7 +60,7 @@ fn field_names_and_order_match_the_assignment() {
              \"syncing_seconds\":0.0}}"
         )
     );
-    let isolated = render(&status(ISOLATED)).0;
+    let isolated = render(&parse_status(ISOLATED)).0;
     for part in
         ["\"state\":1,\"leader\":null,\"has_quorum\":false,", "\"next_node_idx_count\":0,\"match_idx_count\":0,"]
     {
@@ -70,7 +70,7 @@ fn field_names_and_order_match_the_assignment() {
 
 #[test]
 fn explanations_reflect_the_current_state() {
-    let leader = status(LEADER);
+    let leader = parse_status(LEADER);
     assert_eq!(
         explanation(&leader, "log_len"),
         "log_len is 2 although commit_idx is 6: entries up to 4 are in the snapshot"
@@ -89,7 +89,7 @@ fn explanations_reflect_the_current_state() {
         let explanation = explanation(&leader, name);
         assert!(explanation.contains(part), "{name}: {explanation}");
     }
-    let isolated = status(ISOLATED);
+    let isolated = parse_status(ISOLATED);
     for (name, part) in [
         ("state", "before it leaves term 8"),
         (
@@ -111,17 +111,17 @@ fn explanations_reflect_the_current_state() {
 #[test]
 fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
     let cluster = Cluster::of_size(3).unwrap();
-    let quorum = |heard, syncing, election_timeout| {
-        let status = NodeStatus { heard: Some(Duration::from_millis(heard)), ..status(LEADER) };
+    let explain_quorum = |contact_age_ms, syncing_ms, election_timeout_ms| {
+        let status = NodeStatus { heard: Some(Duration::from_millis(contact_age_ms)), ..parse_status(LEADER) };
         let (syncing, election_timeout) =
-            (Some(Duration::from_millis(syncing)), Duration::from_millis(election_timeout));
+            (Some(Duration::from_millis(syncing_ms)), Duration::from_millis(election_timeout_ms));
         let view = StatusView { status, syncing, election_timeout, cluster: &cluster };
         assert!(view.explain_quorum().starts_with(&view.has_quorum().to_string()));
         view.explain_quorum()
     };
-    assert!(quorum(5900, 900, 6000).starts_with("true"));
-    assert!(quorum(700, 0, 600).contains("but it has not heard from a majority for 0.7 s"));
-    assert!(quorum(1200, 1200, 6000).ends_with("but it has been waiting for its disk for 1.2 s"));
+    assert!(explain_quorum(5900, 900, 6000).starts_with("true"));
+    assert!(explain_quorum(700, 0, 600).contains("but it has not heard from a majority for 0.7 s"));
+    assert!(explain_quorum(1200, 1200, 6000).ends_with("but it has been waiting for its disk for 1.2 s"));
 }
 
 /// Each field has a sentence for every combination of role, leader and indexes.
@@ -130,7 +130,7 @@ fn every_state_has_explanations() {
     for role in Role::ALL {
         for leader in [None, Some(NodeId(1)), Some(NodeId(2))] {
             for (snapshot, last, commit) in [(0, 0, 0), (0, 3, 2), (3, 3, 3), (4, 6, 6), (1, 9, 1)] {
-                let mut node_status = status(if role == Role::Leader { LEADER } else { ISOLATED });
+                let mut node_status = parse_status(if role == Role::Leader { LEADER } else { ISOLATED });
                 (node_status.role, node_status.leader) = (role, leader);
                 node_status.snapshot = EntryId::new(snapshot, 1);
                 node_status.last = EntryId::new(last, 1);

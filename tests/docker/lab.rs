@@ -9,25 +9,25 @@ use std::time::{Duration, Instant};
 
 pub const PROJECT: &str = "raft-lab-test";
 pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
-pub const FIVE: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
+pub const FIVE_NODES: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
 /// The first published port. It is above the ports of `tests/nodes`, which may run at the same time.
-pub const HTTP: u16 = 31_080;
-pub const LIMIT: Duration = Duration::from_secs(90);
+pub const HTTP_BASE_PORT: u16 = 31_080;
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-static TURN: Mutex<()> = Mutex::new(());
+static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
 
 /// A fresh cluster; at the end it is removed with its volumes.
 pub struct Lab {
-    _turn: MutexGuard<'static, ()>,
+    _guard: MutexGuard<'static, ()>,
 }
 
 /// One node's row in `client status --json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct NodeStatus {
     pub node: String,
     pub role: String,
     pub term: String,
-    pub applied: String,
+    pub last_applied: String,
 }
 
 pub fn output(command: &mut Command) -> Output {
@@ -35,12 +35,12 @@ pub fn output(command: &mut Command) -> Output {
 }
 
 /// What a person types in a folder of the project.
-pub fn in_shell(command: &str, folder: &str) -> Output {
-    output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)))
+pub fn run_in_shell(command: &str, dir: &str) -> Output {
+    output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)))
 }
 
 /// Standard output of a command that must succeed.
-pub fn said(command: &mut Command) -> String {
+pub fn run_ok(command: &mut Command) -> String {
     let output = output(command);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{command:?}\n{text}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -48,16 +48,16 @@ pub fn said(command: &mut Command) -> String {
 }
 
 pub fn docker(arguments: &[&str]) -> String {
-    said(Command::new("docker").args(arguments))
+    run_ok(Command::new("docker").args(arguments))
 }
 
 /// Compose for three nodes with short timers.
 pub fn compose(arguments: &[&str]) -> Command {
-    compose_of(3, arguments)
+    compose_with_size(3, arguments)
 }
 
 /// The same for this many nodes.
-pub fn compose_of(size: usize, arguments: &[&str]) -> Command {
+pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
     let mut command = compose_with_real_timers(size, arguments);
     command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     command
@@ -75,31 +75,31 @@ pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
     }
     command.args(arguments).env("CLUSTER_SIZE", size.to_string());
     command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
-    command.env("HTTP_PORTS", format!("{HTTP}-{}", HTTP + 2));
-    command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP + 3, HTTP + 4));
+    command.env("HTTP_PORTS", format!("{HTTP_BASE_PORT}-{}", HTTP_BASE_PORT + 2));
+    command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP_BASE_PORT + 3, HTTP_BASE_PORT + 4));
     command
 }
 
 pub fn is_compose_1() -> bool {
-    said(&mut compose(&["version", "--short"])).starts_with("1.")
+    run_ok(&mut compose(&["version", "--short"])).starts_with("1.")
 }
 
 /// Builds the image, once, with the builder of `.ci/run`: so its steps are done.
-pub fn build() {
+pub fn build_image() {
     static BUILT: OnceLock<()> = OnceLock::new();
-    BUILT.get_or_init(|| _ = said(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
+    BUILT.get_or_init(|| _ = run_ok(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
 }
 
-/// Waits until `look` finds something.
-pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
+/// Waits until `poll` finds something.
+pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let started_at = Instant::now();
     loop {
-        if let Some(found) = look() {
-            return found;
+        if let Some(value) = poll() {
+            return value;
         }
-        if started.elapsed() > LIMIT {
+        if started_at.elapsed() > WAIT_TIMEOUT {
             let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
-            panic!("{what}: not within {LIMIT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
+            panic!("{description}: not within {WAIT_TIMEOUT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
         }
         // Most checks start a Docker command, which is expensive.
         thread::sleep(Duration::from_millis(500));
@@ -109,19 +109,20 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
 impl Lab {
     /// Waits until no other test uses the containers, and starts them with this Compose command.
     pub fn start(mut up: Command) -> Lab {
-        let turn = TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let project = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
-        for line in docker(&["ps", "-a", "--format", project]).lines() {
+        let guard = CLUSTER_LOCK.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let format = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
+        for line in docker(&["ps", "-a", "--format", format]).lines() {
             let (name, owner) = line.split_once(' ').unwrap_or((line, ""));
             assert!(
-                owner == PROJECT || !FIVE.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
+                owner == PROJECT
+                    || !FIVE_NODES.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
                 "a container {name} is there already: end that cluster first (docker compose down)"
             );
         }
-        said(&mut compose_of(5, &["down", "-v"]));
-        build();
-        let lab = Lab { _turn: turn };
-        said(&mut up);
+        run_ok(&mut compose_with_size(5, &["down", "-v"]));
+        build_image();
+        let lab = Lab { _guard: guard };
+        run_ok(&mut up);
         lab
     }
 
@@ -131,41 +132,41 @@ impl Lab {
     }
 
     /// Waits until the demonstration of `up` has ended. Returns its exit code.
-    pub fn demo_ended(&self) -> String {
-        until("the demonstration ends", || {
+    pub fn wait_for_demo_exit(&self) -> String {
+        wait_for("the demonstration ends", || {
             let state = docker(&["inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", "client"]);
             state.trim().strip_prefix("exited ").map(str::to_string)
         })
     }
 
     /// The rows of the answering nodes, asked from inside `node`.
-    pub fn status(&self, node: &str) -> Vec<Row> {
-        let asked = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
-        let text = String::from_utf8_lossy(&asked.stdout).into_owned();
+    pub fn status(&self, node: &str) -> Vec<NodeStatus> {
+        let reply = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
+        let text = String::from_utf8_lossy(&reply.stdout).into_owned();
         let rows = text.split('{').filter(|row| row.contains("\"up\":true"));
         let value = |row: &str, name: &str| {
             let (_, rest) = row.split_once(&format!("\"{name}\":")).unwrap_or_else(|| panic!("no {name} in {text}"));
             rest.split([',', '}']).next().unwrap_or_default().trim_matches('"').to_string()
         };
-        rows.map(|row| Row {
+        rows.map(|row| NodeStatus {
             node: value(row, "node"),
             role: value(row, "role"),
             term: value(row, "term"),
-            applied: value(row, "last_applied"),
+            last_applied: value(row, "last_applied"),
         })
         .collect()
     }
 
     /// Waits until these nodes are one leader and its followers, in one term and with the same list. Returns the
     /// leader.
-    pub fn settled(&self, nodes: &[&str]) -> Row {
-        until(&format!("{nodes:?} have a leader and the same list"), || {
+    pub fn wait_until_settled(&self, nodes: &[&str]) -> NodeStatus {
+        wait_for(&format!("{nodes:?} have a leader and the same list"), || {
             let rows = self.status(nodes[0]);
             let leader = rows.iter().find(|row| row.role == "leader")?;
             let agree = rows.iter().all(|row| {
                 (row.node == leader.node || row.role == "follower")
                     && row.term == leader.term
-                    && row.applied == leader.applied
+                    && row.last_applied == leader.last_applied
             });
             (agree && rows.len() == nodes.len()).then(|| leader.clone())
         })
@@ -177,8 +178,8 @@ impl Lab {
     }
 
     /// All these nodes have the same list, and each of these strings is in it once.
-    pub fn all_have(&self, nodes: &[&str], texts: &[&str]) {
-        self.settled(nodes);
+    pub fn assert_replicated(&self, nodes: &[&str], texts: &[&str]) {
+        self.wait_until_settled(nodes);
         let list = self.log(nodes[0]);
         for node in nodes {
             assert_eq!(self.log(node), list, "{node} and {} differ", nodes[0]);
@@ -201,6 +202,6 @@ impl Drop for Lab {
             let logs = output(&mut compose(&["logs", "--no-color", "--tail=40"]));
             eprintln!("{}", String::from_utf8_lossy(&logs.stdout));
         }
-        let _ = compose_of(5, &["down", "-v"]).output();
+        let _ = compose_with_size(5, &["down", "-v"]).output();
     }
 }

@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use crate::lab::{Lab, NODES, compose_with_real_timers, docker, is_compose_1, said, until};
+use crate::lab::{Lab, NODES, compose_with_real_timers, docker, is_compose_1, run_ok, wait_for};
 
 const README: &str = include_str!("../../README.md");
 /// The number of lines that fit on the first screen.
-const FIRST_SCREEN: usize = 25;
+const FIRST_SCREEN_LINES: usize = 25;
 
 /// Returns the commands that stand on a line of their own, below their captions.
 fn commands(lines: usize) -> impl Iterator<Item = &'static str> {
@@ -29,31 +29,31 @@ pub fn compose(part: &str) -> Command {
 }
 
 fn run(part: &str) -> String {
-    said(Command::new("sh").args(["-c", command(part)]))
+    run_ok(Command::new("sh").args(["-c", command(part)]))
 }
 
 #[test]
 fn first_screen_has_the_basic_commands() {
     let basic = ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
-    assert_eq!(Vec::from_iter(commands(FIRST_SCREEN)), basic.map(command));
-    assert_eq!(README.lines().take(FIRST_SCREEN).find(|line| line.chars().count() > 80), None);
+    assert_eq!(Vec::from_iter(commands(FIRST_SCREEN_LINES)), basic.map(command));
+    assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
 }
 
 /// Runs the first screen's commands on plain Raft, and removes the containers.
-pub fn first_steps_with_plain_raft(lab: &Lab) {
+pub fn first_steps_work_without_pre_vote(lab: &Lab) {
     let mut up = compose("PRE_VOTE=off");
-    said(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
+    run_ok(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
     assert!(run("client append").starts_with("ok "));
-    lab.settled(&NODES);
+    lab.wait_until_settled(&NODES);
     run("container stop");
     run("container start");
     assert!(run("client log").contains(" \"hello\"\n"));
-    lab.settled(&NODES);
+    lab.wait_until_settled(&NODES);
     assert!(run("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     if !is_compose_1() {
-        until("`lab` repeats the restarted node", || docker(&["logs", "lab"]).contains(" COMMIT ").then_some(()));
+        wait_for("`lab` repeats the restarted node", || docker(&["logs", "lab"]).contains(" COMMIT ").then_some(()));
     }
-    let output = said(&mut compose("logs"));
+    let output = run_ok(&mut compose("logs"));
     assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
-    said(&mut compose("down"));
+    run_ok(&mut compose("down"));
 }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::cluster_state::{Envelope, Move, Situation};
-use super::hashing::{Mix, Names};
+use super::cluster_state::{ClusterState, Envelope, Move};
+use super::hashing::{Permutation, StateHasher};
 use super::history::History;
 use crate::play::claims::{Claim, Finding};
 use crate::play::entries::Entries;
@@ -26,177 +26,198 @@ pub struct Bounds {
     /// No node stands for election in a later term.
     pub terms: Term,
     /// How many situations the search may remember.
-    pub situations: usize,
+    pub states: usize,
 }
 
 impl Default for Bounds {
     fn default() -> Bounds {
-        let all = usize::MAX;
-        Bounds { moves: all, crashes: all, appends: all, reads: all, terms: Term::MAX, situations: 20_000_000 }
+        let unlimited = usize::MAX;
+        Bounds {
+            moves: unlimited,
+            crashes: unlimited,
+            appends: unlimited,
+            reads: unlimited,
+            terms: Term::MAX,
+            states: 20_000_000,
+        }
     }
 }
 
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct SearchResult {
     /// The shortest story that reaches the goal, or breaks a promise.
     pub story: Option<Vec<String>>,
     /// All stories of so many moves were tried.
     pub depth: usize,
     /// Nothing is left to try within the bounds.
     pub complete: bool,
-    pub situations: usize,
+    pub states: usize,
     /// It had to remember too many.
-    full: bool,
+    exceeded_state_limit: bool,
 }
 
 /// What is sought.
 #[derive(Clone, Debug)]
-pub enum Sought {
+pub enum SearchGoal {
     /// A story that breaks any promise.
-    AnyBreak,
-    Break(Property),
+    AnyViolation,
+    Violation(Property),
     /// One after the other: lines that all of these claims find.
-    Lines(Vec<Vec<Claim>>),
+    LogLines(Vec<Vec<Claim>>),
 }
 
-impl Sought {
+impl SearchGoal {
     /// The goals of a story. `*: STATE` is a claim for each node.
-    fn of(story: &str, members: Members) -> Result<Sought, String> {
+    fn from_story(story: &str, members: Members) -> Result<SearchGoal, String> {
         let mut steps = Vec::new();
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
             let (_, claim) = goal.split_once("see ").ok_or("a goal sees something")?;
-            if let Some(promise) = claim.strip_prefix("judge: ") {
-                return judge::property(promise).map(Sought::Break);
+            if let Some(property) = claim.strip_prefix("judge: ") {
+                return judge::property(property).map(SearchGoal::Violation);
             }
-            let each: Vec<String> = match claim.strip_prefix("*: ") {
+            let node_claims: Vec<String> = match claim.strip_prefix("*: ") {
                 Some(words) => members.all().iter().map(|id| format!("{id}: {words}")).collect(),
                 None => vec![claim.to_string()],
             };
             steps.push(
-                each.iter().map(|claim| Claim::read(false, claim, members, None)).collect::<Result<Vec<_>, _>>()?,
+                node_claims
+                    .iter()
+                    .map(|claim| Claim::read(false, claim, members, None))
+                    .collect::<Result<Vec<_>, _>>()?,
             );
         }
-        Ok(if steps.is_empty() { Sought::AnyBreak } else { Sought::Lines(steps) })
+        Ok(if steps.is_empty() { SearchGoal::AnyViolation } else { SearchGoal::LogLines(steps) })
     }
 
-    fn is_silent(&self) -> bool {
-        !matches!(self, Sought::Lines(_))
+    fn ignores_output(&self) -> bool {
+        !matches!(self, SearchGoal::LogLines(_))
     }
 }
 
 #[derive(Clone, Debug)]
-struct Place {
-    now: Situation,
+struct SearchState {
+    cluster: ClusterState,
     history: History,
     /// How many steps of the goal are reached, and which claims of the next one hold, as bits.
-    seen: (usize, u64),
+    goal_progress: (usize, u64),
     crashes: usize,
     appends: usize,
     reads: usize,
 }
 
-impl Place {
+impl SearchState {
     /// Makes a move. Is the goal reached?
-    fn make(&mut self, one: Move, search: &Search) -> bool {
-        match one {
+    fn apply(&mut self, next_move: Move, search: &Search) -> bool {
+        match next_move {
             Move::Crash { .. } => self.crashes += 1,
             Move::Append(_) => self.appends += 1,
             Move::Read(_) => self.reads += 1,
-            Move::Timer(_) | Move::Arrives(_) | Move::Restart(_) => {}
+            Move::Timer(_) | Move::Deliver(_) | Move::Restart(_) => {}
         }
-        self.now.make(one);
-        let broken = self.history.look(&self.now);
-        let reached = match &search.sought {
-            Sought::AnyBreak => !broken.is_empty(),
-            Sought::Break(promise) => broken.contains(promise),
-            Sought::Lines(steps) => self.sees(steps),
+        self.cluster.apply(next_move);
+        let violations = self.history.observe(&self.cluster);
+        let reached = match &search.goal {
+            SearchGoal::AnyViolation => !violations.is_empty(),
+            SearchGoal::Violation(property) => violations.contains(property),
+            SearchGoal::LogLines(steps) => self.update_goal_progress(steps),
         };
-        self.now.printed.clear();
+        self.cluster.events.clear();
         reached
     }
 
     /// Makes a move after which the story goes on.
-    fn go(&mut self, one: Move, search: &Search) {
-        self.make(one, search);
-        self.now.forget(&search.names, search.sought.is_silent());
+    fn apply_and_prune(&mut self, next_move: Move, search: &Search) {
+        self.apply(next_move, search);
+        self.cluster.prune_messages(&search.permutations, search.goal.ignores_output());
     }
 
-    fn sees(&mut self, steps: &[Vec<Claim>]) -> bool {
-        for event in &self.now.printed {
+    fn update_goal_progress(&mut self, steps: &[Vec<Claim>]) -> bool {
+        for event in &self.cluster.events {
             let text = event.to_string();
-            let (step, bits) = &mut self.seen;
+            let (step, bits) = &mut self.goal_progress;
             let Some(claims) = steps.get(*step) else { return true };
-            for (at, claim) in claims.iter().enumerate() {
+            for (index, claim) in claims.iter().enumerate() {
                 let line = std::iter::once((0, Some(event), &*text));
                 let holds = matches!(claim.check(line, &Entries::default()), Finding::Holds(_));
-                *bits |= u64::from(holds) << at;
+                *bits |= u64::from(holds) << index;
             }
             if bits.count_ones() as usize == claims.len() {
                 (*step, *bits) = (*step + 1, 0);
             }
         }
-        self.seen.0 == steps.len()
+        self.goal_progress.0 == steps.len()
     }
 
     /// The nodes with their past, and the messages under way; of all names for the nodes those with the least number.
-    fn likeness(&self, search: &Search) -> (u128, Vec<u64>) {
-        let Place { now, history, seen, crashes, appends, reads } = self;
-        let mut counts = Mix::new();
+    fn canonical_hash(&self, search: &Search) -> (u128, Vec<u64>) {
+        let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
+        let mut counts = StateHasher::new();
         let bounds = &search.bounds;
         // What has no bound need not be counted.
-        let count = |used: &usize, most: usize| if most == usize::MAX { 0 } else { *used as u64 };
+        let bounded_count = |used: &usize, limit: usize| if limit == usize::MAX { 0 } else { *used as u64 };
         counts.add(
-            count(crashes, bounds.crashes) << 32 | count(appends, bounds.appends) << 16 | count(reads, bounds.reads),
+            bounded_count(crashes, bounds.crashes) << 32
+                | bounded_count(appends, bounds.appends) << 16
+                | bounded_count(reads, bounds.reads),
         );
-        let sum = |(at, names): (usize, &Names)| {
-            let bits =
-                (1..=now.nodes.len() as u64).filter(|id| seen.1 >> (id - 1) & 1 == 1).map(NodeId).collect::<Vec<_>>();
-            let mut goal = counts;
-            goal.add((seen.0 as u64) << 32 | names.set(bits.iter()));
-            let each = now.nodes.values().map(|node| node.likenesses(&search.names)[at]);
-            each.fold(history.likeness(&now.nodes, names).wrapping_add(goal.end()), u128::wrapping_add)
+        let hash_under = |(index, permutation): (usize, &Permutation)| {
+            let satisfied_nodes = (1..=cluster.nodes.len() as u64)
+                .filter(|id| goal_progress.1 >> (id - 1) & 1 == 1)
+                .map(NodeId)
+                .collect::<Vec<_>>();
+            let mut goal_hasher = counts;
+            goal_hasher.add((goal_progress.0 as u64) << 32 | permutation.node_set(satisfied_nodes.iter()));
+            let node_hashes = cluster.nodes.values().map(|node| node.hashes(&search.permutations)[index]);
+            node_hashes.fold(
+                history.state_hash(&cluster.nodes, permutation).wrapping_add(goal_hasher.finish()),
+                u128::wrapping_add,
+            )
         };
-        let all: Vec<u128> = search.names.iter().enumerate().map(sum).collect();
-        let least = all.iter().min().copied().unwrap_or_default();
-        let under_way: Vec<Vec<u64>> =
-            now.under_way.iter().map(|sent| now.message(sent, &search.names, search.sought.is_silent())).collect();
-        let same = (0..all.len()).filter(|at| all[*at] == least);
-        let messages = same.map(|at| {
-            let mut messages: Vec<u64> = under_way.iter().map(|under_names| under_names[at]).collect();
+        let hashes: Vec<u128> = search.permutations.iter().enumerate().map(hash_under).collect();
+        let min_hash = hashes.iter().min().copied().unwrap_or_default();
+        let message_hashes: Vec<Vec<u64>> = cluster
+            .in_flight
+            .iter()
+            .map(|envelope| cluster.message_hashes(envelope, &search.permutations, search.goal.ignores_output()))
+            .collect();
+        let minimal_permutations = (0..hashes.len()).filter(|index| hashes[*index] == min_hash);
+        let messages = minimal_permutations.map(|index| {
+            let mut messages: Vec<u64> = message_hashes.iter().map(|per_permutation| per_permutation[index]).collect();
             messages.sort_unstable();
             messages
         });
-        (least, messages.min().unwrap_or_default())
+        (min_hash, messages.min().unwrap_or_default())
     }
 
     /// All that can happen next.
-    fn moves(&self, bounds: &Bounds) -> Vec<Move> {
+    fn possible_moves(&self, bounds: &Bounds) -> Vec<Move> {
         let mut moves = Vec::new();
-        let running = self.now.running();
-        for (id, node) in &self.now.nodes {
+        let running_nodes = self.cluster.running_nodes();
+        for (id, node) in &self.cluster.nodes {
             let Some(raft) = &node.raft else {
                 moves.push(Move::Restart(*id));
                 continue;
             };
-            let leads = raft.role() == Role::Leader;
-            if leads || raft.current_term() < bounds.terms {
+            let is_leader = raft.role() == Role::Leader;
+            if is_leader || raft.current_term() < bounds.terms {
                 moves.push(Move::Timer(*id));
             }
             if self.crashes < bounds.crashes {
-                moves.push(Move::Crash { id: *id, unseen: false });
-                if running.iter().any(|peer| peer != id && self.now.leads(*peer)) {
-                    moves.push(Move::Crash { id: *id, unseen: true });
+                moves.push(Move::Crash { id: *id, undetected: false });
+                if running_nodes.iter().any(|peer| peer != id && self.cluster.is_leader(*peer)) {
+                    moves.push(Move::Crash { id: *id, undetected: true });
                 }
             }
-            if self.appends < bounds.appends && leads {
+            if self.appends < bounds.appends && is_leader {
                 moves.push(Move::Append(*id));
             }
-            if self.reads < bounds.reads && leads {
+            if self.reads < bounds.reads && is_leader {
                 moves.push(Move::Read(*id));
             }
         }
-        let arriving = self.now.under_way.iter().enumerate().filter(|(_, sent)| running.contains(&sent.link.1));
-        moves.extend(arriving.map(|(place, _)| Move::Arrives(place)));
+        let deliverable =
+            self.cluster.in_flight.iter().enumerate().filter(|(_, envelope)| running_nodes.contains(&envelope.link.1));
+        moves.extend(deliverable.map(|(index, _)| Move::Deliver(index)));
         moves
     }
 }
@@ -204,17 +225,17 @@ impl Place {
 /// For each state of the nodes with their past: the messages under way, each time that it came. One with no more
 /// messages than an earlier one can do nothing new, since a message may always be lost.
 #[derive(Default)]
-struct Known(HashMap<u128, Vec<Box<[u64]>>>);
+struct VisitedStates(HashMap<u128, Vec<Box<[u64]>>>);
 
-impl Known {
-    fn is_new(&mut self, (nodes, messages): (u128, Vec<u64>)) -> bool {
-        let known = self.0.entry(nodes).or_default();
-        let is_new = !known.iter().any(|all| {
-            let mut all = all.iter();
-            messages.iter().all(|one| all.any(|other| other == one))
+impl VisitedStates {
+    fn insert(&mut self, (nodes_hash, messages): (u128, Vec<u64>)) -> bool {
+        let message_sets = self.0.entry(nodes_hash).or_default();
+        let is_new = !message_sets.iter().any(|earlier| {
+            let mut earlier = earlier.iter();
+            messages.iter().all(|message| earlier.any(|other| other == message))
         });
         if is_new {
-            known.push(messages.into());
+            message_sets.push(messages.into());
         }
         is_new
     }
@@ -222,170 +243,197 @@ impl Known {
 
 /// The first way to a situation: its last move, and where the next ones stand. No situation but the first is kept: the
 /// search makes the moves again.
-struct Step {
-    one: Move,
-    next: u32,
-    count: u16,
+struct TreeNode {
+    last_move: Move,
+    first_child: u32,
+    child_count: u16,
     /// Nothing new comes after it.
-    ended: bool,
+    exhausted: bool,
 }
 
 struct Search {
     bounds: Bounds,
-    sought: Sought,
-    names: Vec<Names>,
-    known: Known,
-    steps: Vec<Step>,
-    found: Found,
+    goal: SearchGoal,
+    permutations: Vec<Permutation>,
+    visited: VisitedStates,
+    tree: Vec<TreeNode>,
+    result: SearchResult,
 }
 
 impl Search {
     /// Goes to all situations that are `left` moves away, and tries one more there. Is there a new one? If the goal is
     /// reached, `path` stays as it was.
-    fn go_on(&mut self, at: usize, left: usize, place: &Place, path: &mut Vec<Move>) -> bool {
-        let mut goes_on = false;
-        if left > 0 {
-            let first = self.steps[at].next as usize;
-            for next in first..first + usize::from(self.steps[at].count) {
-                let Step { one, ended, .. } = self.steps[next];
-                if ended {
+    fn expand(&mut self, tree_index: usize, remaining_depth: usize, state: &SearchState, path: &mut Vec<Move>) -> bool {
+        let mut has_new_states = false;
+        if remaining_depth > 0 {
+            let first_child = self.tree[tree_index].first_child as usize;
+            for child in first_child..first_child + usize::from(self.tree[tree_index].child_count) {
+                let TreeNode { last_move, exhausted, .. } = self.tree[child];
+                if exhausted {
                     continue;
                 }
-                path.push(one);
-                let mut after = place.clone();
-                after.go(one, self);
-                goes_on |= self.go_on(next, left - 1, &after, path);
-                if self.found.full || self.found.story.is_some() {
+                path.push(last_move);
+                let mut next_state = state.clone();
+                next_state.apply_and_prune(last_move, self);
+                has_new_states |= self.expand(child, remaining_depth - 1, &next_state, path);
+                if self.result.exceeded_state_limit || self.result.story.is_some() {
                     return true;
                 }
                 path.pop();
             }
         } else {
-            let first = self.steps.len();
+            let first_child = self.tree.len();
             // Nothing comes after the last move, so what it leads to need not be known.
-            let is_last = self.found.depth + 1 == self.bounds.moves;
-            for one in place.moves(&self.bounds) {
-                let mut after = place.clone();
-                if after.make(one, self) {
-                    path.push(one);
-                    self.found.story = Some(Vec::new());
+            let is_last_move = self.result.depth + 1 == self.bounds.moves;
+            for next_move in state.possible_moves(&self.bounds) {
+                let mut next_state = state.clone();
+                if next_state.apply(next_move, self) {
+                    path.push(next_move);
+                    self.result.story = Some(Vec::new());
                     return true;
                 }
-                if is_last {
+                if is_last_move {
                     continue;
                 }
-                after.now.forget(&self.names, self.sought.is_silent());
-                if self.known.is_new(after.likeness(self)) {
-                    self.steps.push(Step { one, next: 0, count: 0, ended: false });
+                next_state.cluster.prune_messages(&self.permutations, self.goal.ignores_output());
+                if self.visited.insert(next_state.canonical_hash(self)) {
+                    self.tree.push(TreeNode { last_move: next_move, first_child: 0, child_count: 0, exhausted: false });
                 }
             }
-            let count = self.steps.len() - first;
-            (self.steps[at].next, self.steps[at].count) = (first as u32, count as u16);
-            goes_on = count > 0 || is_last;
-            self.found.situations = self.steps.len();
-            self.found.full = self.steps.len() > self.bounds.situations;
+            let child_count = self.tree.len() - first_child;
+            (self.tree[tree_index].first_child, self.tree[tree_index].child_count) =
+                (first_child as u32, child_count as u16);
+            has_new_states = child_count > 0 || is_last_move;
+            self.result.states = self.tree.len();
+            self.result.exceeded_state_limit = self.tree.len() > self.bounds.states;
         }
-        self.steps[at].ended = !goes_on;
-        goes_on
+        self.tree[tree_index].exhausted = !has_new_states;
+        has_new_states
     }
 }
 
 /// All orders of 1 to `size`.
-fn orders(size: u64) -> Vec<Vec<u64>> {
-    (0..size).fold(vec![vec![]], |all, _| {
-        let longer = |order: &Vec<u64>| {
-            let left = (1..=size).filter(|one| !order.contains(one)).collect::<Vec<_>>();
-            left.into_iter().map(|one| order.iter().copied().chain([one]).collect()).collect::<Vec<_>>()
+fn all_permutations(size: u64) -> Vec<Vec<u64>> {
+    (0..size).fold(vec![vec![]], |prefixes, _| {
+        let extend = |prefix: &Vec<u64>| {
+            let unused = (1..=size).filter(|id| !prefix.contains(id)).collect::<Vec<_>>();
+            unused.into_iter().map(|id| prefix.iter().copied().chain([id]).collect()).collect::<Vec<_>>()
         };
-        all.iter().flat_map(longer).collect()
+        prefixes.iter().flat_map(extend).collect()
     })
 }
 
 /// Looks for the shortest story that goes on after these lines and reaches their goal. Without a goal: that breaks a
 /// promise.
-pub fn search(begin: &str, bounds: Bounds) -> Result<Found, String> {
+pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     let (mut cluster, mut history) = (VirtualCluster::default(), History::default());
-    for line in Story::read(begin).lines {
+    for line in Story::read(story).lines {
         cluster.execute_instruction(&line.says)?;
-        history.look(&Situation::of(&cluster));
+        history.observe(&ClusterState::from_cluster(&cluster));
     }
     let size = cluster.nodes.len() as u64;
     let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();
-    let names = orders(size).into_iter().map(|of| Names { of, disks: disks.clone() }).collect();
-    let place = Place { now: Situation::of(&cluster), history, seen: (0, 0), crashes: 0, appends: 0, reads: 0 };
+    let permutations =
+        all_permutations(size).into_iter().map(|new_ids| Permutation { new_ids, disks: disks.clone() }).collect();
+    let initial_state = SearchState {
+        cluster: ClusterState::from_cluster(&cluster),
+        history,
+        goal_progress: (0, 0),
+        crashes: 0,
+        appends: 0,
+        reads: 0,
+    };
     let mut search = Search {
         bounds,
-        sought: Sought::of(begin, Members(size))?,
-        names,
-        known: Known::default(),
-        steps: vec![Step { one: Move::Timer(NodeId(0)), next: 0, count: 0, ended: false }],
-        found: Found::default(),
+        goal: SearchGoal::from_story(story, Members(size))?,
+        permutations,
+        visited: VisitedStates::default(),
+        tree: vec![TreeNode { last_move: Move::Timer(NodeId(0)), first_child: 0, child_count: 0, exhausted: false }],
+        result: SearchResult::default(),
     };
-    search.known.is_new(place.likeness(&search));
+    search.visited.insert(initial_state.canonical_hash(&search));
     let mut path = Vec::new();
-    while search.found.depth < bounds.moves && !search.found.complete {
-        search.found.complete = !search.go_on(0, search.found.depth, &place, &mut path);
-        if search.found.full || search.found.story.is_some() {
+    while search.result.depth < bounds.moves && !search.result.complete {
+        search.result.complete = !search.expand(0, search.result.depth, &initial_state, &mut path);
+        if search.result.exceeded_state_limit || search.result.story.is_some() {
             break;
         }
-        search.found.depth += 1;
+        search.result.depth += 1;
     }
-    if search.found.story.is_some() {
-        search.found.story = Some(lines(cluster, place, &path, &search)?);
+    if search.result.story.is_some() {
+        search.result.story = Some(story_lines(cluster, initial_state, &path, &search)?);
     }
-    Ok(search.found)
+    Ok(search.result)
 }
 
 /// These moves as the lines of a story. There a message arrives once: one that must arrive again is doubled before.
-fn lines(mut cluster: VirtualCluster, place: Place, path: &[Move], search: &Search) -> Result<Vec<String>, String> {
+fn story_lines(
+    mut cluster: VirtualCluster,
+    initial_state: SearchState,
+    path: &[Move],
+    search: &Search,
+) -> Result<Vec<String>, String> {
     let members = Members(cluster.nodes.len() as u64);
-    let links = |id: NodeId, peers: Vec<NodeId>| -> String {
+    let format_links = |id: NodeId, peers: Vec<NodeId>| -> String {
         peers.iter().map(|peer| format!(" {}->{}", peer.0, id.0)).collect()
     };
     // What arrives with each move.
-    let mut now = place.clone();
-    let arriving = |one: &Move| {
-        let sent = if let Move::Arrives(at) = one { Some(now.now.under_way[*at].clone()) } else { None };
-        now.go(*one, search);
-        sent
+    let mut state = initial_state.clone();
+    let replay = |next_move: &Move| {
+        let envelope =
+            if let Move::Deliver(index) = next_move { Some(state.cluster.in_flight[*index].clone()) } else { None };
+        state.apply_and_prune(*next_move, search);
+        envelope
     };
-    let arriving: Vec<Option<Arc<Envelope>>> = path.iter().map(arriving).collect();
-    let (mut lines, mut now) = (Vec::new(), place);
-    for (one, step) in path.iter().zip(0..) {
-        let next = match *one {
+    let delivered: Vec<Option<Arc<Envelope>>> = path.iter().map(replay).collect();
+    let (mut lines, mut state) = (Vec::new(), initial_state);
+    for (next_move, step) in path.iter().zip(0..) {
+        let commands = match *next_move {
             Move::Timer(id) => vec![format!("timer {}", id.0)],
             Move::Append(id) => vec![format!("append {0} \"SET {0}\"", id.0)],
             Move::Read(id) => vec![format!("read {}", id.0)],
-            Move::Crash { id, unseen: false } => vec![format!("crash {}", id.0)],
-            Move::Crash { id, unseen: true } => {
-                let leaders = now.now.running().into_iter().filter(|peer| *peer != id && now.now.leads(*peer));
-                vec![format!("cut{}", links(id, leaders.collect())), format!("crash {}", id.0)]
+            Move::Crash { id, undetected: false } => vec![format!("crash {}", id.0)],
+            Move::Crash { id, undetected: true } => {
+                let leaders = state
+                    .cluster
+                    .running_nodes()
+                    .into_iter()
+                    .filter(|peer| *peer != id && state.cluster.is_leader(*peer));
+                vec![format!("cut{}", format_links(id, leaders.collect())), format!("crash {}", id.0)]
             }
             Move::Restart(id) => {
-                let cut = links(id, now.now.unaware(id));
+                let cut = format_links(id, state.cluster.peers_connected_to(id));
                 let heal = (!cut.is_empty()).then(|| format!("heal{cut}"));
                 [format!("restart {}", id.0)].into_iter().chain(heal).collect()
             }
-            Move::Arrives(at) => {
-                let sent = &now.now.under_way[at];
-                let there = Situation::of(&cluster).under_way.into_iter().filter(|other| other.link == sent.link);
-                let there: Vec<_> = there.collect();
-                let at = there.iter().position(|other| other.message == sent.message);
-                let at = at.ok_or_else(|| format!("after {lines:?} this is not under way: {sent:?}"))?;
-                let place = if there.len() == 1 { String::new() } else { format!(".{}", at + 1) };
-                let message = format!("{}->{}{place}", sent.link.0.0, sent.link.1.0);
-                let again = arriving[step + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, sent));
-                let double = again.then(|| format!("duplicate {message}"));
+            Move::Deliver(index) => {
+                let envelope = &state.cluster.in_flight[index];
+                let on_link = ClusterState::from_cluster(&cluster)
+                    .in_flight
+                    .into_iter()
+                    .filter(|other| other.link == envelope.link);
+                let on_link: Vec<_> = on_link.collect();
+                let index = on_link.iter().position(|other| other.message == envelope.message);
+                let index = index.ok_or_else(|| format!("after {lines:?} this is not under way: {envelope:?}"))?;
+                let suffix = if on_link.len() == 1 { String::new() } else { format!(".{}", index + 1) };
+                let message = format!("{}->{}{suffix}", envelope.link.0.0, envelope.link.1.0);
+                let is_delivered_again =
+                    delivered[step + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
+                let duplicate = is_delivered_again.then(|| format!("duplicate {message}"));
                 // The copy comes after all others.
-                let message = if again { format!("{}->{}.{}", sent.link.0.0, sent.link.1.0, at + 1) } else { message };
-                double.into_iter().chain([format!("deliver {message}")]).collect()
+                let message = if is_delivered_again {
+                    format!("{}->{}.{}", envelope.link.0.0, envelope.link.1.0, index + 1)
+                } else {
+                    message
+                };
+                duplicate.into_iter().chain([format!("deliver {message}")]).collect()
             }
         };
-        for line in next {
+        for line in commands {
             cluster.execute_instruction(&Instruction::read(&line, members, &[])?)?;
             lines.push(line);
         }
-        now.go(*one, search);
+        state.apply_and_prune(*next_move, search);
     }
     Ok(lines)
 }

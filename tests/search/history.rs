@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::cluster_state::{Node, Situation};
-use super::hashing::{Mix, Names};
+use super::cluster_state::{ClusterState, Node};
+use super::hashing::{Permutation, StateHasher};
 use crate::types::{Entry, EntryId, NodeId, Role, Term};
 use crate::verify::property::Property;
 
@@ -18,66 +18,66 @@ pub struct History {
 
 impl History {
     /// Which promises does the situation break?
-    pub fn look(&mut self, Situation { nodes, .. }: &Situation) -> Vec<Property> {
-        let mut broken = Vec::new();
+    pub fn observe(&mut self, ClusterState { nodes, .. }: &ClusterState) -> Vec<Property> {
+        let mut violations = Vec::new();
         for (id, node) in nodes {
             let Some(raft) = &node.raft else { continue };
             let (term, log) = (raft.current_term(), raft.log());
             if raft.role() == Role::Leader && !self.leaders.contains_key(&(term, *id)) {
                 if self.leaders.range((term, NodeId(0))..(term + 1, NodeId(0))).next().is_some() {
-                    broken.push(Property::ElectionSafety);
+                    violations.push(Property::ElectionSafety);
                 }
                 // The first entry of its term is its own.
-                let before = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
-                self.leaders.insert((term, *id), before.collect());
+                let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
+                self.leaders.insert((term, *id), earlier_entries.collect());
             }
-            for one in log.range(1, raft.commit_index()) {
-                if let Some((_, since)) = self.committed.iter_mut().find(|(known, _)| known == one) {
-                    *since = term.min(*since);
+            for entry in log.range(1, raft.commit_index()) {
+                if let Some((_, commit_term)) = self.committed.iter_mut().find(|(other, _)| other == entry) {
+                    *commit_term = term.min(*commit_term);
                     continue;
                 }
-                if self.committed.iter().any(|(known, _)| known.id.index == one.id.index) {
-                    broken.push(Property::StateMachineSafety);
+                if self.committed.iter().any(|(other, _)| other.id.index == entry.id.index) {
+                    violations.push(Property::StateMachineSafety);
                 }
-                self.committed.push((one.clone(), term));
+                self.committed.push((entry.clone(), term));
             }
         }
-        let lacks = |((term, _), log): (&(Term, NodeId), &Arc<[EntryId]>)| {
-            self.committed.iter().any(|(one, since)| since < term && !log.contains(&one.id))
+        let lacks_committed_entry = |((term, _), log): (&(Term, NodeId), &Arc<[EntryId]>)| {
+            self.committed.iter().any(|(entry, commit_term)| commit_term < term && !log.contains(&entry.id))
         };
-        if self.leaders.iter().any(lacks) {
-            broken.push(Property::LeaderCompleteness);
+        if self.leaders.iter().any(lacks_committed_entry) {
+            violations.push(Property::LeaderCompleteness);
         }
         let logs: Vec<&Vec<Entry>> = nodes.values().map(|node: &Arc<Node>| &node.disk.entries).collect();
-        for (at, one) in logs.iter().enumerate() {
-            for other in &logs[at + 1..] {
-                let last = one.iter().zip(*other).rposition(|(mine, its)| mine.id == its.id);
-                if last.is_some_and(|last| one[..=last] != other[..=last]) {
-                    broken.push(Property::LogMatching);
+        for (index, log) in logs.iter().enumerate() {
+            for other_log in &logs[index + 1..] {
+                let last_match = log.iter().zip(*other_log).rposition(|(left, right)| left.id == right.id);
+                if last_match.is_some_and(|last_match| log[..=last_match] != other_log[..=last_match]) {
+                    violations.push(Property::LogMatching);
                 }
             }
         }
-        broken
+        violations
     }
 
     /// What can still matter, as a number. What an old leader commits after a new one was elected, it could have
     /// committed before, with the same moves: so the logs of leaders do not count.
-    pub fn likeness(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, names: &Names) -> u128 {
-        let mut mix = Mix::new();
+    pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
+        let mut hasher = StateHasher::new();
         // No new leader can come in a term that all nodes have left.
-        let lowest = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
-        let leaders = self.leaders.range((lowest, NodeId(0))..).map(|((term, id), _)| {
-            let mut one = Mix::new();
-            one.add(term << 8 | names.node(*id));
-            one.end() as u64
+        let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
+        let leaders = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
+            let mut leader_hasher = StateHasher::new();
+            leader_hasher.add(term << 8 | permutation.node(*id));
+            leader_hasher.finish() as u64
         });
-        mix.add(leaders.fold(0, u64::wrapping_add));
-        let committed = self.committed.iter().map(|(one, since)| {
-            let mut known = Mix::new();
-            known.add(names.entry(one) ^ since << 56);
-            known.end() as u64
+        hasher.add(leaders.fold(0, u64::wrapping_add));
+        let committed = self.committed.iter().map(|(entry, commit_term)| {
+            let mut entry_hasher = StateHasher::new();
+            entry_hasher.add(permutation.entry(entry) ^ commit_term << 56);
+            entry_hasher.finish() as u64
         });
-        mix.add(committed.fold(0, u64::wrapping_add));
-        mix.end()
+        hasher.add(committed.fold(0, u64::wrapping_add));
+        hasher.finish()
     }
 }

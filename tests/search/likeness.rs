@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use super::{Raft, State};
 use crate::event::PeerState;
-use crate::play::search::hashing::{Mix, Names};
-use crate::play::search::nodes;
+use crate::play::search::hashing::{Permutation, StateHasher};
+use crate::play::search::nodes_after_story;
 use crate::raft::progress::Mode;
 use crate::types::{NodeId, Term};
 
@@ -56,75 +56,81 @@ impl Raft {
         }
     }
 
-    pub(crate) fn likeness(&self, names: &Names, mix: &mut Mix) {
-        mix.add(self.current_term << 8 | names.maybe(self.voted_for));
-        self.log.range(1, self.log.last().index).for_each(|entry| mix.add(names.entry(entry)));
-        mix.add(1 << 63 | self.commit_index);
-        let open = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
-        mix.add(names.set(open.map(|(peer, _)| peer)) << 8 | names.set(self.links.keys()));
+    pub(crate) fn hash_state(&self, permutation: &Permutation, hasher: &mut StateHasher) {
+        hasher.add(self.current_term << 8 | permutation.optional_node(self.voted_for));
+        self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.entry(entry)));
+        hasher.add(1 << 63 | self.commit_index);
+        let connected = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
+        hasher
+            .add(permutation.node_set(connected.map(|(peer, _)| peer)) << 8 | permutation.node_set(self.links.keys()));
         let (trust, peers) = (&self.trust, self.peers());
-        let trusted = names.set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
-        let known = names.set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
-        mix.add(names.identity(trust.identity()) << 16 | trusted << 8 | known);
+        let trusted = permutation.node_set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
+        let once_trusted =
+            permutation.node_set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
+        hasher.add(permutation.identity(trust.identity()) << 16 | trusted << 8 | once_trusted);
         match &self.state {
-            State::Follower { leader } => mix.add(1 << 60 | names.maybe(*leader)),
+            State::Follower { leader } => hasher.add(1 << 60 | permutation.optional_node(*leader)),
             State::PreCandidate(tally) | State::Candidate(tally) => {
-                let of =
-                    |wanted| names.set(tally.ballots.iter().filter(move |(_, vote)| **vote == wanted).map(|one| one.0));
-                mix.add(2 << 60 | of(true) << 8 | of(false));
+                let voters = |granted| {
+                    permutation.node_set(
+                        tally.ballots.iter().filter(move |(_, vote)| **vote == granted).map(|ballot| ballot.0),
+                    )
+                };
+                hasher.add(2 << 60 | voters(true) << 8 | voters(false));
             }
             State::Leader(leader) => {
-                mix.add(3 << 60);
+                hasher.add(3 << 60);
                 // In any order of the peers.
-                let all = leader.progress.iter().map(|(peer, progress)| {
-                    let mut one = Mix::new();
-                    one.add(names.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
-                    let is_new = u64::from(leader.round > progress.acknowledged_round);
-                    one.add(progress.acknowledged_index << 40 | is_new << 20 | progress.commit_sent);
-                    one.add(match progress.mode {
-                        Mode::Probe { in_flight: asked } => u64::from(asked),
+                let peer_hashes = leader.progress.iter().map(|(peer, progress)| {
+                    let mut peer_hasher = StateHasher::new();
+                    peer_hasher.add(permutation.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
+                    let is_new_round = u64::from(leader.round > progress.acknowledged_round);
+                    peer_hasher.add(progress.acknowledged_index << 40 | is_new_round << 20 | progress.commit_sent);
+                    peer_hasher.add(match progress.mode {
+                        Mode::Probe { in_flight } => u64::from(in_flight),
                         Mode::Pipeline => 2,
                         Mode::Snapshot { .. } => unreachable!("a snapshot in a search"),
                     });
-                    one.end() as u64
+                    peer_hasher.finish() as u64
                 });
-                mix.add(all.fold(0, u64::wrapping_add));
+                hasher.add(peer_hashes.fold(0, u64::wrapping_add));
             }
         }
     }
 }
 
 /// The fields in this debug text, each with the struct or the variant that has it.
-fn fields(text: &str) -> BTreeSet<(String, String)> {
-    let (mut found, mut within, mut word) = (BTreeSet::new(), Vec::new(), String::new());
+fn field_names(text: &str) -> BTreeSet<(String, String)> {
+    let (mut fields, mut enclosing_types, mut word) = (BTreeSet::new(), Vec::new(), String::new());
     // Without strings, which may hold anything.
-    for sign in text.split('"').step_by(2).flat_map(str::chars) {
-        match sign {
-            '{' => within.push(std::mem::take(&mut word)),
-            '}' => _ = within.pop(),
+    for c in text.split('"').step_by(2).flat_map(str::chars) {
+        match c {
+            '{' => enclosing_types.push(std::mem::take(&mut word)),
+            '}' => _ = enclosing_types.pop(),
             ':' if !word.is_empty() => {
-                found.insert((within.last().cloned().unwrap_or_default(), std::mem::take(&mut word)));
+                fields.insert((enclosing_types.last().cloned().unwrap_or_default(), std::mem::take(&mut word)));
             }
             ' ' => {}
-            _ if sign.is_alphanumeric() || sign == '_' => word.push(sign),
+            _ if c.is_alphanumeric() || c == '_' => word.push(c),
             _ => word.clear(),
         }
     }
-    found
+    fields
 }
 
 /// A search that does not look at such a field takes different situations for the same.
 #[test]
-fn each_field_of_a_node_is_weighed() {
+fn every_node_field_is_classified() {
     let story = "lab 3 pre-vote=off\ntimer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ncrash 3\nrestart 3";
-    let there = fields(&format!("{:?}", nodes(story)));
-    for (holder, decide, others) in FIELDS {
-        let known: BTreeSet<&str> =
-            decide.split(' ').chain(others.split(' ')).filter(|field| !field.is_empty()).collect();
-        let there: BTreeSet<&str> = there.iter().filter(|(one, _)| one == holder).map(|(_, field)| &**field).collect();
+    let all_fields = field_names(&format!("{:?}", nodes_after_story(story)));
+    for (type_name, hashed, ignored) in FIELDS {
+        let listed: BTreeSet<&str> =
+            hashed.split(' ').chain(ignored.split(' ')).filter(|field| !field.is_empty()).collect();
+        let actual: BTreeSet<&str> =
+            all_fields.iter().filter(|(owner, _)| owner == type_name).map(|(_, field)| &**field).collect();
         assert_eq!(
-            there, known,
-            "{holder}: does the new field decide how a node goes on? Then add it to `likeness`, too"
+            actual, listed,
+            "{type_name}: does the new field decide how a node goes on? Then add it to `likeness`, too"
         );
     }
 }

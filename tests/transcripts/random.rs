@@ -10,61 +10,61 @@ use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, judge};
 
 /// What may replace a word. The first one leaves it out.
-const STRANGE: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \"\\q\" \
+const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \"\\q\" \
                        1ms 3600s 3601s bug=0 ü🦀\u{202e}";
 
 /// A command that fits a cluster of three, or nearly does.
-fn line(random: &mut Random) -> String {
-    let mut node = || 1 + random.below(3);
-    let (a, b) = (node(), node());
+fn random_command(rng: &mut Random) -> String {
+    let mut random_node = || 1 + rng.below(3);
+    let (a, b) = (random_node(), random_node());
     let b = if a == b { 1 + a % 3 } else { b };
-    let mut line = match random.below(24) {
+    let mut line = match rng.below(24) {
         0..=4 => format!("timer {a}"),
         5..=8 => "deliver".to_string(),
         9..=12 => format!("deliver {a}->{b}"),
         13 => format!("deliver *->{b}"),
         14 => format!("drop {a}->{b}"),
         15 => format!("duplicate {a}->{b}"),
-        16 | 17 => format!("append {a} \"{}\"", random.below(100)),
+        16 | 17 => format!("append {a} \"{}\"", rng.below(100)),
         18 => format!("crash {a}"),
         19 => format!("restart {a}"),
         20 => format!("cut {a}->{b}"),
         21 => "heal".to_string(),
-        22 => format!("run {}s", random.below(20)),
-        _ => COMMANDS[random.below(COMMANDS.len() as u64) as usize].usage.to_string(),
+        22 => format!("run {}s", rng.below(20)),
+        _ => COMMANDS[rng.below(COMMANDS.len() as u64) as usize].usage.to_string(),
     };
-    if random.below(30) == 0 {
+    if rng.below(30) == 0 {
         let mut words: Vec<&str> = line.split(' ').collect();
-        let place = random.below(words.len() as u64 + 1) as usize;
-        words.insert(place, STRANGE.split(' ').nth(random.below(24) as usize).unwrap_or_default());
+        let index = rng.below(words.len() as u64 + 1) as usize;
+        words.insert(index, ODD_WORDS.split(' ').nth(rng.below(24) as usize).unwrap_or_default());
         line = words.join(" ");
     }
     line
 }
 
 #[test]
-fn random_stories_end_well() {
-    let (mut refused, mut elections) = (0, 0);
+fn random_stories_do_not_panic_or_violate_safety() {
+    let (mut rejected, mut elections) = (0, 0);
     for seed in 0..case_count(100) {
         // It is shown if this test fails.
         println!("seed {seed}");
-        let mut random = Random::from_seed(seed);
-        let begin = ["lab 3", "lab 3 pre-vote=off", "lab 5", "lab 1"][random.below(4) as usize].to_string();
-        let lines: Vec<String> = once(begin).chain((0..random.below(60)).map(|_| line(&mut random))).collect();
+        let mut rng = Random::from_seed(seed);
+        let first_line = ["lab 3", "lab 3 pre-vote=off", "lab 5", "lab 1"][rng.below(4) as usize].to_string();
+        let lines: Vec<String> = once(first_line).chain((0..rng.below(60)).map(|_| random_command(&mut rng))).collect();
         let text = lines.join("\n");
-        let wrong = story(&text).wrong;
+        let story_error = story(&text).wrong;
 
         // A story ends at its first wrong line. Here the others are played, too.
         let mut cluster = VirtualCluster::default();
         let mut strings = Vec::new();
         let mut play = |line: &String| {
-            let says = Instruction::read(line, Members(cluster.nodes.len() as u64), &strings)?;
-            strings.extend(says.strings());
-            cluster.execute_instruction(&says)
+            let instruction = Instruction::read(line, Members(cluster.nodes.len() as u64), &strings)?;
+            strings.extend(instruction.strings());
+            cluster.execute_instruction(&instruction)
         };
-        let errors = lines.iter().filter(|line| play(line).is_err()).count();
-        assert_eq!(errors > 0, wrong.is_some(), "{text}\n{wrong:?}");
-        refused += errors;
+        let error_count = lines.iter().filter(|line| play(line).is_err()).count();
+        assert_eq!(error_count > 0, story_error.is_some(), "{text}\n{story_error:?}");
+        rejected += error_count;
         let mut markers = BTreeMap::new();
         let log: String = cluster
             .trace
@@ -78,5 +78,5 @@ fn random_stories_end_well() {
         }
         elections += log.matches("candidate -> leader").count();
     }
-    assert!(refused > 100 && elections > 50, "{refused} commands refused, {elections} elections");
+    assert!(rejected > 100 && elections > 50, "{rejected} commands refused, {elections} elections");
 }
