@@ -1,5 +1,5 @@
-//! Tests how `.ci/run` treats a machine that lacks tools. All programs that could change the machine are replaced by
-//! scripts that only record their calls.
+//! Tests `.ci/run` on a machine with missing tools. All programs that could change the machine are replaced by stubs
+//! that only record their calls.
 #![cfg(target_os = "linux")] // .ci/run is written for Linux
 
 use std::fs;
@@ -7,17 +7,19 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-/// The programs that the scripts use before they build anything.
+/// The programs that the CI scripts need before they build anything. These are not stubbed.
 const REAL_PROGRAMS: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
 const STUBBED_PROGRAMS: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
-/// Runs a copy of `.ci/run`, which must fail. Returns its output, and the recorded calls.
+/// Runs a copy of `.ci/run` with the variable `CI` set to `ci`, and asserts that its setup step fails. Returns its
+/// standard output and the recorded calls.
 fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci}{}/project", arguments.concat()));
     let _ = fs::remove_dir_all(&root);
     let bin = root.join("bin");
     fs::create_dir_all(&bin).unwrap();
-    // Another process writes the scripts, because a file that is open for writing cannot be executed.
+    // A child process writes the scripts. If this process did, a concurrent test's fork could inherit the open file,
+    // and a file that is open for writing cannot be executed.
     let prepare = format!(
         r#"cp -r "$0/.ci" . && for name in {real}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
         printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,
@@ -41,7 +43,7 @@ fn run_lists_all_missing_tools_and_changes_nothing() {
     for part in ["apt-get install", " chromium-driver ", " mypy ", " docker-compose\n", "Compose 2", "start docker"] {
         assert!(stdout.contains(part), "no {part:?} in\n{stdout}");
     }
-    assert!(!stdout.contains("docker.io"), "Docker is installed:\n{stdout}");
+    assert!(!stdout.contains("docker.io"), "Docker is present, but is listed as missing:\n{stdout}");
     let is_query = |call: &str| call.ends_with("version") || call == "docker info";
     assert!(calls.lines().all(is_query), "{calls}");
 }

@@ -26,7 +26,7 @@ def after(term):
     return term + 1
 "#;
 
-/// A folder with the check and the excluded files.
+/// A temporary project directory that contains `.ci/lint`, its configuration, and the files on its exclude list.
 struct Project(PathBuf);
 
 impl Project {
@@ -46,7 +46,7 @@ impl Project {
         fs::write(path, text).unwrap();
     }
 
-    /// Runs the check. It must end with this exit code, and print each of these texts.
+    /// Runs `.ci/lint`, and asserts that it exits with `code` and prints each of `texts`.
     #[track_caller]
     fn assert_lint_result(&self, code: i32, texts: &[&str]) {
         let output = Command::new("bash").arg(self.0.join(".ci/lint")).output().unwrap();
@@ -65,7 +65,7 @@ fn typed_sources_and_untyped_tests_pass() {
     project.write("client/page/browser/new.js", TYPED_JS);
     project.write("client/page/browser/same names.js", TYPED_JS);
     project.write("client/exam/student/held/terms.py", TYPED_PY);
-    // A browser test runs a script as the body of a function.
+    // Browser tests run a script as a function body, so a top-level `return` must be accepted.
     project.write("tests/nodes/new.js", &format!("{UNTYPED_JS}return 1;\n"));
     project.write("tests/nodes/terms.py", UNTYPED_PY);
     project.assert_lint_result(

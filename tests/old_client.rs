@@ -1,5 +1,5 @@
-//! Checks the promise that a program written against a released library still compiles and works. The program is the
-//! client of version 0.6.0: `cargo test --test old_client -- --ignored`.
+//! Checks backward compatibility: the client of version 0.6.0 must compile and run with the current library. To run it:
+//! `cargo test --test old_client -- --ignored`.
 
 use std::fs;
 use std::path::Path;
@@ -46,7 +46,7 @@ fn released_client_works_with_current_library() {
     );
     fs::write(package.join("Cargo.toml"), manifest).unwrap();
 
-    // This client starts its own executable as the nodes, so they run the current library, too.
+    // The old client runs the nodes from its own executable, so they use the current library too.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--target-dir", "target", "--", "scenario", "typical-run"]).current_dir(&package);
     let output = run(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false"));

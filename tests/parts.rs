@@ -1,4 +1,4 @@
-//! Builds the node and the client in copies of the project from which the optional folders are deleted:
+//! Checks that the node and the client build in copies of the project without the optional directories. To run it:
 //! `cargo test --test parts -- --ignored`.
 
 use std::fs;
@@ -9,7 +9,8 @@ use std::process::{Command, Output, Stdio};
 struct Build(PathBuf);
 
 impl Build {
-    /// The programs and the tests that the features allow must compile without a warning.
+    /// Copies the project without `deleted_dirs`. Asserts that the programs and tests compile without warnings when
+    /// only `features` are enabled.
     fn new(name: &str, features: &str, deleted_dirs: &[&str]) -> Build {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);

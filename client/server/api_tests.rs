@@ -9,7 +9,7 @@ use raft_lab::http::parse_head;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 
-/// The service of node 1 of a cluster without a running node.
+/// Returns the service for node 1 of a cluster in which no node is running.
 fn api() -> Api {
     let cluster = Cluster::parse("127.0.0.1:1,127.0.0.1:2").unwrap();
     let options = Options { cluster, timeout: Duration::from_millis(1), audience: Audience::Http };
@@ -39,8 +39,8 @@ fn paths_are_routed_or_rejected() {
     assert_eq!(routed("/keys/%zz"), Err(400));
 }
 
-/// Every readable request is admitted, or refused with words that are JSON. No node is needed: the service refuses
-/// these bodies before it asks one.
+/// Every request that parses is either admitted or rejected with a JSON error. No running node is needed, because the
+/// POST body is invalid and is rejected before a node is contacted.
 #[test]
 fn mutated_requests_never_panic() {
     let templates = [
@@ -73,6 +73,6 @@ fn mutated_requests_never_panic() {
         }
     }
     for status in [200, 400, 403, 404, 415, 421] {
-        assert!(status_counts.contains_key(&status), "no request came to {status}: {status_counts:?}");
+        assert!(status_counts.contains_key(&status), "no response had status {status}: {status_counts:?}");
     }
 }

@@ -12,14 +12,14 @@ use crate::page::play::{Player, VirtualNodes};
 use crate::page::tape::Tape;
 use crate::terminal::options::Options;
 
-/// Where the lines of the page come from.
+/// The source of the log lines that the web page shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// Running nodes.
     Live,
     /// The saved logs of a cluster with this many nodes: `client web --replay`.
     Replay { size: u64 },
-    /// There is no run, and the page only plays stories: `client play`.
+    /// No cluster: the page only plays stories, which are scripts of commands (`client play`).
     Stories,
 }
 
@@ -27,24 +27,25 @@ pub struct Gateway {
     pub options: Options,
     /// The host names that a request may use, besides localhost.
     pub hosts: Vec<String>,
+    /// The buffer of log lines that the page shows.
     pub tape: Arc<Tape>,
     pub source: Source,
     pub restarter: Restarter,
-    /// They carry out what the page's buttons ask for.
+    /// Executes the actions of the page's buttons.
     pub nodes: Box<dyn Nodes>,
-    /// Plays one story at a time, so that many requests do not take more than one processor.
+    /// The mutex allows one story at a time, so that concurrent requests use at most one processor.
     pub player: Mutex<Box<dyn Player>>,
     pub writers: WriterPool,
-    /// Idle connections for reads: from one node, or from the leader.
+    /// Idle connections for reads. Each targets either a specific node or the leader.
     pub readers: Pool<PageReader>,
-    /// The strings of the page that are not appended yet, and when each came.
+    /// The pending appends from the page, each with the time when it was queued.
     pub append_queue: Mutex<VecDeque<(Arc<str>, Instant)>>,
-    /// Held while a split vote is under way.
+    /// Held while a forced split vote is in progress.
     pub split_vote_lock: Mutex<()>,
 }
 
 impl Gateway {
-    /// For the project's nodes, which this program did not start.
+    /// Creates the state for a live cluster of built-in nodes that this process did not start.
     pub fn new(options: Options, hosts: Vec<String>, tape: Arc<Tape>) -> Gateway {
         Gateway {
             nodes: RaftNodes::new(&options.cluster),

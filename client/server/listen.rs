@@ -11,9 +11,9 @@ use crate::terminal::output::Failure;
 
 /// The default port of node 1.
 const DEFAULT_BASE_PORT: u16 = 8080;
-/// How many other base ports to try if 8080 is in use.
+/// The number of other base ports (8090, 8100 and so on) to try if a default port is in use.
 const FALLBACK_BASE_PORTS: u64 = 10;
-/// The most names of `--host`.
+/// The maximum number of names in `--host`.
 const MAX_HOSTS: usize = 16;
 
 pub fn bind_address(arguments: &Arguments) -> Result<IpAddr, Failure> {
@@ -23,7 +23,7 @@ pub fn bind_address(arguments: &Arguments) -> Result<IpAddr, Failure> {
     value.parse().map_err(|_| usage_error())
 }
 
-/// A listener for each node, or a failure that names the port and the flag.
+/// Opens one listener per node, on consecutive ports. An error names the port and the flag that changes it.
 pub fn listen(
     nodes: Vec<NodeId>,
     arguments: &Arguments,
@@ -34,7 +34,7 @@ pub fn listen(
     let mut base = requested_base.unwrap_or(u64::from(DEFAULT_BASE_PORT));
     loop {
         match listen_from(&nodes, base, address) {
-            // The user has not chosen these ports, so others will do.
+            // Without `--http-base`, fall back to the next base port.
             Err(Failure::Failed(_))
                 if requested_base.is_none() && base < u64::from(DEFAULT_BASE_PORT) + 10 * FALLBACK_BASE_PORTS =>
             {
@@ -47,7 +47,7 @@ pub fn listen(
 
 fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
     let listeners = nodes.iter().zip(base..).map(|(node, port)| {
-        // `number` has checked that all of them are ports.
+        // `listen` has limited `base`, so every port fits in a `u16`.
         let socket = SocketAddr::new(address, port as u16);
         let listener = TcpListener::bind(socket).map_err(|error| {
             let reason = match error.kind() {
@@ -66,7 +66,7 @@ fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(Node
     listeners.collect()
 }
 
-/// The names of `--host`.
+/// Parses the comma-separated host names of `--host`.
 pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
     let names = arguments.value("--host").map(|value| value.split(',').collect::<Vec<_>>()).unwrap_or_default();
     if names.len() > MAX_HOSTS {
@@ -80,7 +80,7 @@ pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
     }
 }
 
-/// The address of the page. A browser cannot open 0.0.0.0.
+/// Returns the URL of the web page. Replaces 0.0.0.0 with localhost, because a browser cannot open that address.
 pub fn page_url(listeners: &[(NodeId, TcpListener)]) -> String {
     let socket = listeners.first().and_then(|(_, listener)| listener.local_addr().ok());
     socket.map(|socket| format!("http://{socket}/").replace("0.0.0.0", "localhost")).unwrap_or_default()

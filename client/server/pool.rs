@@ -11,13 +11,13 @@ use crate::net::writer::Writer;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// The most connections of one kind that are kept.
+/// The maximum number of items in a pool.
 const MAX_IDLE: usize = 128;
 
-/// Idle connections or sessions. The one that was used last is at the end.
+/// Idle connections or sessions, ordered from least to most recently used.
 pub struct Pool<T>(Mutex<Vec<T>>);
 
-/// Idle sessions for writes of keys, and for the strings of the page.
+/// Idle sessions for writes to keys, and for appends from the web page.
 pub type WriterPool = Pool<Writer>;
 
 impl<T> Default for Pool<T> {
@@ -27,14 +27,14 @@ impl<T> Default for Pool<T> {
 }
 
 impl<T> Pool<T> {
-    /// Takes the one that was used last, of those that fit.
+    /// Removes and returns the most recently used item that matches the predicate.
     pub fn take(&self, predicate: impl Fn(&T) -> bool) -> Option<T> {
         let mut idle = unpoisoned(self.0.lock());
         let index = idle.iter().rposition(predicate)?;
         Some(idle.remove(index))
     }
 
-    /// If there are too many, the one that was used longest ago makes room: perhaps nobody needs its kind any more.
+    /// Adds an item. A full pool evicts its least recently used item, which is the least likely to be needed again.
     pub fn put(&self, item: T) {
         let mut idle = unpoisoned(self.0.lock());
         if idle.len() == MAX_IDLE {
@@ -45,12 +45,12 @@ impl<T> Pool<T> {
 }
 
 impl WriterPool {
-    /// Makes a change in an idle session, or in a new one. Returns the id of its entry, or `None` if the store has
-    /// forgotten that. An error also says whether the change may still be made.
+    /// Writes the change through an idle session, or a new one. Returns the id of its log entry, or `None` if the store
+    /// no longer has that id. The `bool` in an error is true if the change may still be committed.
     pub fn write(&self, options: &Options, target: Whom, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
         let idle = self.take(|writer| writer.is_for(options, target));
         let mut writer = idle.unwrap_or_else(|| Writer::independent(options, target));
-        // After a failure the session is not used again: its next number would have to wait for this one.
+        // A session is discarded after a failure, because its next write would have to wait for the failed one.
         let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
         self.put(writer);
         Ok(id)

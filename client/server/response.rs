@@ -6,12 +6,12 @@ use raft_lab::types::NodeId;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
-/// A response with a JSON body on one line.
+/// Returns a response with a single-line JSON body.
 pub fn json(status: u16, body: impl Into<Json>) -> Response {
     json_text(status, format!("{}\n", body.into()))
 }
 
-/// The same for people: each member of the object has a line.
+/// Returns a response with a pretty-printed JSON body, with one member per line.
 pub fn pretty_json(status: u16, body: &Json) -> Response {
     json_text(status, format!("{body:#}\n"))
 }
@@ -23,12 +23,13 @@ fn json_text(status: u16, body: String) -> Response {
         .with("X-Content-Type-Options", "nosniff")
 }
 
-/// `{"error": why}`.
+/// Returns a response with the body `{"error": reason}`.
 pub fn error(status: u16, reason: impl Into<String>) -> Response {
     json(status, members! { error: Json::String(reason.into()) })
 }
 
-/// The error for a change that is not confirmed. `may_still_happen`: the nodes may still make it.
+/// Returns the response for a rejected or unconfirmed write. `may_still_happen` is true if the write may still be
+/// committed.
 pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
     if let Failure::Refused(reason) = failure {
         return error(507, reason);
@@ -36,7 +37,7 @@ pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
     json(503, members! { error: failure.message(), may_still_happen: may_still_happen }).with("Retry-After", 1)
 }
 
-/// The node of this port does not answer.
+/// Returns the response for a request whose node is unreachable.
 pub fn node_down(node: NodeId, reason: &str) -> Response {
     let error =
         format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node");

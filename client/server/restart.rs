@@ -2,21 +2,21 @@
 
 use raft_lab::types::NodeId;
 
-/// Starts a node, and returns what happened in words.
+/// A callback that starts a node, and returns a message for the user.
 pub type StartNode = Box<dyn Fn(NodeId) -> Result<String, String> + Send + Sync>;
 
-/// Who can start a node again.
+/// The way in which a stopped node is restarted.
 pub enum Restarter {
-    /// This program started the nodes, so it can do it again.
+    /// This process started the nodes, and restarts them with this callback.
     Supervisor(StartNode),
-    /// A person with Docker.
+    /// The user must restart the node's Docker container.
     Docker,
-    /// A person, with the program that started the nodes.
+    /// The user must restart the node with the program that started it.
     Manual,
 }
 
 impl Restarter {
-    /// Its name for the page, which shows either a button or the command to type.
+    /// Returns the identifier that the web page uses to show either a restart button or a command to type.
     pub fn name(&self) -> &'static str {
         match self {
             Restarter::Supervisor(_) => "here",

@@ -6,7 +6,8 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 
 use super::*;
 
-/// The report's second status of task 2: the leader after a put and an append, with a snapshot up to 4.
+/// The second example status in task 2 of the assignment: the leader after a put and an append, with a snapshot up to
+/// index 4.
 const LEADER: &str = "status node=node_2 role=leader term=1 leader=node_2 last=6@1 commit=6 applied=6 leader-commit=6 \
     snapshot=4@1 log-len=2 log-bytes=200 snapshot-bytes=300 keys=1 peers=node_1:up,node_3:down \
     progress=node_1:7:6,node_3:5:4 heard=0.012 size=3 uptime=618.9 syncs=4 sent=9 untrusted=none \
@@ -23,6 +24,7 @@ fn parse_status(line: &str) -> NodeStatus {
     }
 }
 
+/// Returns the status as JSON, and the name and explanation of each field.
 fn render(status: &NodeStatus) -> (String, Vec<(String, String)>) {
     let cluster = Cluster::of_size(3).unwrap();
     let view = StatusView {
@@ -124,7 +126,7 @@ fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
     assert!(explain_quorum(1200, 1200, 6000).ends_with("but it has been waiting for its disk for 1.2 s"));
 }
 
-/// Each field has a sentence for every combination of role, leader and indexes.
+/// Each field has a well-formed explanation for every combination of role, leader and indexes.
 #[test]
 fn every_state_has_explanations() {
     for role in Role::ALL {

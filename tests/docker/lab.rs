@@ -1,4 +1,5 @@
-//! Starts the cluster with Compose, and runs commands against it.
+//! Starts the cluster with Docker Compose, and runs commands against it. Besides the nodes, the cluster has three kinds
+//! of container: `client` runs a demo and exits, `lab` stays up to run client commands, and `web` serves HTTP.
 
 use std::env;
 use std::path::Path;
@@ -16,7 +17,7 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
 
-/// A fresh cluster; at the end it is removed with its volumes.
+/// A fresh Compose cluster. Dropping it removes the containers and their volumes.
 pub struct Lab {
     _guard: MutexGuard<'static, ()>,
 }
@@ -34,12 +35,12 @@ pub fn output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
 }
 
-/// What a person types in a folder of the project.
+/// Runs a shell command in `dir`, which is absolute or relative to the project root.
 pub fn run_in_shell(command: &str, dir: &str) -> Output {
     output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)))
 }
 
-/// Standard output of a command that must succeed.
+/// Runs a command that must succeed, and returns its standard output.
 pub fn run_ok(command: &mut Command) -> String {
     let output = output(command);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -51,19 +52,19 @@ pub fn docker(arguments: &[&str]) -> String {
     run_ok(Command::new("docker").args(arguments))
 }
 
-/// Compose for three nodes with short timers.
+/// Returns a Compose command for three nodes with short timers.
 pub fn compose(arguments: &[&str]) -> Command {
     compose_with_size(3, arguments)
 }
 
-/// The same for this many nodes.
+/// Returns a Compose command for `size` nodes with short timers.
 pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
     let mut command = compose_with_real_timers(size, arguments);
     command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     command
 }
 
-/// `docker compose` in this package's folder; `COMPOSE=docker-compose` is the older program.
+/// Returns a Compose command with the default timers. Set `COMPOSE=docker-compose` to use Compose 1.
 pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
     let words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
     let mut words = words.split(' ');
@@ -84,13 +85,13 @@ pub fn is_compose_1() -> bool {
     run_ok(&mut compose(&["version", "--short"])).starts_with("1.")
 }
 
-/// Builds the image, once, with the builder of `.ci/run`: so its steps are done.
+/// Builds the image once. Uses the classic builder, as `.ci/run` does, so that the cached layers are reused.
 pub fn build_image() {
     static BUILT: OnceLock<()> = OnceLock::new();
     BUILT.get_or_init(|| _ = run_ok(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
 }
 
-/// Waits until `poll` finds something.
+/// Calls `poll` until it returns a value. Panics with the cluster's log output after `WAIT_TIMEOUT`.
 pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let started_at = Instant::now();
     loop {
@@ -99,7 +100,10 @@ pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T 
         }
         if started_at.elapsed() > WAIT_TIMEOUT {
             let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
-            panic!("{description}: not within {WAIT_TIMEOUT:?}\n{}", String::from_utf8_lossy(&logs.stdout));
+            panic!(
+                "timed out after {WAIT_TIMEOUT:?} waiting until {description}\n{}",
+                String::from_utf8_lossy(&logs.stdout)
+            );
         }
         // Most checks start a Docker command, which is expensive.
         thread::sleep(Duration::from_millis(500));
@@ -116,7 +120,7 @@ impl Lab {
             assert!(
                 owner == PROJECT
                     || !FIVE_NODES.contains(&name) && !["client", "lab", "web", "web_five"].contains(&name),
-                "a container {name} is there already: end that cluster first (docker compose down)"
+                "container {name} belongs to another project: remove that cluster first (docker compose down)"
             );
         }
         run_ok(&mut compose_with_size(5, &["down", "-v"]));
@@ -126,20 +130,20 @@ impl Lab {
         lab
     }
 
-    /// `docker exec lab client …`
+    /// Runs the client in the `lab` container, and returns its standard output.
     pub fn client(&self, arguments: &[&str]) -> String {
         docker(&[&["exec", "lab", "client"], arguments].concat())
     }
 
-    /// Waits until the demonstration of `up` has ended. Returns its exit code.
+    /// Waits until the demo in the `client` container has exited, and returns its exit code.
     pub fn wait_for_demo_exit(&self) -> String {
-        wait_for("the demonstration ends", || {
+        wait_for("the demo exits", || {
             let state = docker(&["inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", "client"]);
             state.trim().strip_prefix("exited ").map(str::to_string)
         })
     }
 
-    /// The rows of the answering nodes, asked from inside `node`.
+    /// Runs `client status` in the container `node`, and returns the status of each node that responds.
     pub fn status(&self, node: &str) -> Vec<NodeStatus> {
         let reply = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
         let text = String::from_utf8_lossy(&reply.stdout).into_owned();
@@ -157,10 +161,10 @@ impl Lab {
         .collect()
     }
 
-    /// Waits until these nodes are one leader and its followers, in one term and with the same list. Returns the
+    /// Waits until these nodes are one leader and its followers, with the same term and applied index. Returns the
     /// leader.
     pub fn wait_until_settled(&self, nodes: &[&str]) -> NodeStatus {
-        wait_for(&format!("{nodes:?} have a leader and the same list"), || {
+        wait_for(&format!("{nodes:?} have a leader and the same applied index"), || {
             let rows = self.status(nodes[0]);
             let leader = rows.iter().find(|row| row.role == "leader")?;
             let agree = rows.iter().all(|row| {
@@ -172,12 +176,12 @@ impl Lab {
         })
     }
 
-    /// The list of one node, whatever its role.
+    /// Returns the output of `client log` for the node's local copy of the replicated log.
     pub fn log(&self, node: &str) -> String {
         docker(&["exec", node, "client", "log", "--node", &node["node_".len()..]])
     }
 
-    /// All these nodes have the same list, and each of these strings is in it once.
+    /// Waits until the nodes have settled. Asserts that their logs are equal, and contain each of `texts` exactly once.
     pub fn assert_replicated(&self, nodes: &[&str], texts: &[&str]) {
         self.wait_until_settled(nodes);
         let list = self.log(nodes[0]);
@@ -185,11 +189,11 @@ impl Lab {
             assert_eq!(self.log(node), list, "{node} and {} differ", nodes[0]);
         }
         for text in texts {
-            assert_eq!(list.matches(&format!("{text:?}")).count(), 1, "{text} is not once in\n{list}");
+            assert_eq!(list.matches(&format!("{text:?}")).count(), 1, "{text} must appear exactly once in\n{list}");
         }
     }
 
-    /// Stops a container and checks that it obeyed the signal (143) and was not killed after 10 s (137).
+    /// Stops a container. Asserts that it exited on SIGTERM (code 143), and was not killed after 10 s (code 137).
     pub fn stop(&self, node: &str) {
         docker(&["container", "stop", node]);
         assert_eq!(docker(&["inspect", "-f", "{{.State.ExitCode}}", node]).trim(), "143", "{node} ignored SIGTERM");

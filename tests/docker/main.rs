@@ -1,8 +1,9 @@
-//! The lab's runs on the real `docker compose` cluster, as a student makes them, and a teacher's exam in a container.
+//! End-to-end tests of the Docker Compose cluster, and of the exam (the autograder for students' Python nodes) in its
+//! container. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
-//! `.ci/run` runs these (`cargo test --test docker -- --ignored`). The containers' names are fixed, so the clusters
-//! take turns, with fresh volumes, under their own project name. Only `assignment_runs_work_with_real_timers` has the real timers. The stories
-//! of a cluster follow each other. Each wait is for an event, with a limit that only a broken cluster reaches.
+//! The container names are fixed, so only one cluster runs at a time, with fresh volumes and the tests' own project
+//! name. Each cluster runs several checks in sequence. Every wait is for a condition, with a timeout that only a broken
+//! cluster reaches.
 
 mod lab;
 mod readme;
@@ -20,12 +21,11 @@ use lab::{
     build_image, compose, compose_with_real_timers, compose_with_size, docker, output, run_in_shell, run_ok, wait_for,
 };
 
-/// The nodes other than `node`.
 fn other_nodes(node: &str) -> Vec<&'static str> {
     NODES.into_iter().filter(|other| *other != node).collect()
 }
 
-/// Plays stories one after the other on one fresh cluster.
+/// Starts a cluster with short timers, and runs the checks on it in order.
 fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
     let lab = Lab::start(compose_with_size(nodes.len(), &["up", "-d"]));
     assert_eq!(lab.wait_for_demo_exit(), "0");
@@ -35,7 +35,8 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
     }
 }
 
-/// `.ci/run` plays these with both kinds of Compose.
+/// Performs the runs that the assignment requires: the typical run, a dead leader and a dead follower. This is the only
+/// test with the default timers. `.ci/run` runs it with Compose 1 and with Compose 2.
 #[test]
 #[ignore = "needs Docker"]
 fn assignment_runs_work_with_real_timers() {
@@ -48,7 +49,7 @@ fn assignment_runs_work_with_real_timers() {
         let logging = docker(&["inspect", "-f", "{{.HostConfig.LogConfig}}", container]);
         assert_eq!(logging, "{json-file map[max-file:4 max-size:50m]}\n", "{container}");
     }
-    // The terminal of `up`. It ends with the cluster.
+    // Capture the output of an attached `docker compose up`, which exits when the cluster is removed.
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
     let mut up = compose_with_real_timers(3, &["up", "--no-color"]);
     let mut up = up.stdout(fs::File::create(&path).unwrap()).spawn().unwrap();
@@ -64,27 +65,31 @@ fn assignment_runs_work_with_real_timers() {
         for node in other_nodes(&leader.node) {
             let heartbeat_parts = [&*format!(" {node} t{} ", leader.term), &heartbeat];
             let before = count_lines(&heartbeat_parts);
-            wait_for(&format!("`up` shows that {node} follows"), || {
+            wait_for(&format!("`up` shows a new heartbeat at {node}"), || {
                 (count_lines(&heartbeat_parts) > before).then_some(())
             });
         }
     }
     // Compose 1 attaches to a restarted container only after its start, so it may miss the first lines.
     let is_compose_1 = lab::is_compose_1();
-    assert!(is_compose_1 || count_lines(&[" START ", "log through"]) >= 3, "`up` shows each restart");
-    assert_eq!(count_lines(&["lab ", " HEARTBEAT "]) == 0, is_compose_1, "Compose 1 needs no repeated lines");
+    assert!(is_compose_1 || count_lines(&[" START ", "log through"]) >= 3, "`up` must show each restart");
+    assert_eq!(
+        count_lines(&["lab ", " HEARTBEAT "]) == 0,
+        is_compose_1,
+        "`lab` must relay log lines only with Compose 2"
+    );
     assert_log_verifies(&run_ok(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
-    // Without its command and without any node, `lab` is still there.
+    // The `lab` container must keep running after all nodes have stopped and its `client` process is killed.
     docker(&[&["container", "stop"], &NODES[..]].concat());
     let kill = "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
     docker(&["exec", "lab", "bash", "-c", kill]);
     lab.client(&["--version"]);
     drop(lab);
     up.wait().unwrap();
-    assert_eq!(count_lines(&["run.log"]), 0, "`up` shows the report of `verify`");
+    assert_eq!(count_lines(&["run.log"]), 0, "`up` must not show the report of `verify`");
 }
 
-/// The saved log output passes README's command, and contains these runs.
+/// Asserts that the log output passes the README's `client verify` command, and that the report lists these runs.
 fn assert_log_verifies(log: &str, runs: &[&str]) {
     let dir = env!("CARGO_TARGET_TMPDIR");
     fs::write(Path::new(dir).join("run.log"), log).unwrap_or_else(|error| panic!("{error}"));
@@ -131,7 +136,7 @@ fn five_node_cluster_works() {
     );
 }
 
-/// The commands for teachers, as client/docs/teachers.md has them, but for the folder and the checks.
+/// Runs the commands of client/docs/teachers.md on a directory of two submissions, with only the `votes` checks.
 #[test]
 #[ignore = "needs Docker"]
 fn exam_container_grades_directory() {
@@ -176,12 +181,12 @@ server.serve_forever()
         "{linux_command}\n{grades}\n{exam:?}"
     );
     let report = String::from_utf8_lossy(&exam.stdout);
-    assert!(report.contains("2 of 2 checks: votes done"), "-t shows the progress: {report}");
-    // What shows a FAIL is a command of the manual, with a story.
+    assert!(report.contains("2 of 2 checks: votes done"), "with -t, the exam must show its progress: {report}");
+    // The report suggests a command that reproduces the failure. That command must match the one in the manual.
     let hint = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = hint.unwrap_or_else(|| panic!("{report}"));
     assert!(docs[0].contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
-    // Its Python holds a node, too.
+    // The image's Python must also support `client play FILE.py`, which runs a student's node from a script.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
     let mount = "-v \"${PWD}/handed-in:/files:ro\" --entrypoint client raft-lab-exam play";
@@ -192,7 +197,7 @@ server.serve_forever()
     assert!(played.status.success() && String::from_utf8_lossy(&played.stdout).contains("node_1 starts"), "{played:?}");
 }
 
-/// The message has the flags that mount the user's folder.
+/// In a container, the error for a missing file suggests flags that mount the user's directory.
 #[test]
 #[ignore = "needs Docker"]
 fn missing_file_error_suggests_working_mount_flags() {
@@ -208,7 +213,7 @@ fn missing_file_error_suggests_working_mount_flags() {
     assert!(String::from_utf8_lossy(&with_mount.stdout).contains("two-votes.log: FAIL: "), "{flags}: {with_mount:?}");
 }
 
-/// There the client is process 1, which the kernel keeps from the signals that it does not handle.
+/// In the container the client is PID 1, so the kernel discards any signal for which it has no handler.
 fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     let run = "docker run --rm -it --name raft-lab-test-cluster raft-lab client cluster";
     let mut terminal = Command::new("script");
@@ -229,7 +234,7 @@ fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     let _ = terminal.wait();
     assert!(
         has_started && matches!(ctrl_c_result, Some(Ok(_))) && has_stopped,
-        "greeted {has_started}, typed {ctrl_c_result:?}, ended {has_stopped}"
+        "started: {has_started}, Ctrl-C: {ctrl_c_result:?}, stopped: {has_stopped}"
     );
 }
 
@@ -241,14 +246,14 @@ fn typical_run(lab: &Lab) {
     let leader = lab.wait_until_settled(&NODES);
     let closing_text = format!("The leader is {0}.\nThe web page: http://localhost:{HTTP_BASE_PORT}/\n", leader.node);
     assert!(demo.contains(&closing_text) && demo.ends_with(&format!("container stop {}`.\n", leader.node)), "{demo}");
-    assert!(output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(), "a healthy start is quiet");
+    assert!(output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(), "the demo printed to stderr");
     let logs = run_ok(&mut compose(&["logs", "--no-color"]));
     for topic in ["START", "STATE", "VOTE", "HEARTBEAT", "APPEND", "REPLICATED", "COMMIT"] {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
     assert!(logs.contains("election timeout 6-10 s, heartbeat every 2 s"), "{logs}");
     assert!(lab.client(&["demo", "--at-start"]).contains(&closing_text));
-    // The nodes go on after the client's end, in the same term.
+    // The nodes keep running in the same term after the demo has exited.
     let hello = run_ok(&mut compose_with_real_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
     assert!(hello.starts_with("ok ") && hello.ends_with(" \"hello\"\n"), "{hello}");
     lab.assert_replicated(&NODES, &["SET 5", "hello"]);
@@ -257,7 +262,7 @@ fn typical_run(lab: &Lab) {
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
-/// As scripts start the lab; the second time all runs already. `web` brings `lab` with it.
+/// Runs `up --wait` twice, the second time with all services already running. `web` also starts `lab`, its dependency.
 fn up_wait_returns_when_all_nodes_respond(lab: &Lab) {
     docker(&["rm", "-f", "lab"]);
     for _ in 0..2 {
@@ -270,7 +275,7 @@ fn dead_leader(lab: &Lab) {
     let old = lab.wait_until_settled(&NODES);
     lab.stop(&old.node);
     let rest = other_nodes(&old.node);
-    // The name of the stopped container no longer resolves: that must harm neither client nor nodes.
+    // The stopped container's name no longer resolves, which the client and the other nodes must tolerate.
     let text = format!("after term {}", old.term);
     let reply = lab.client(&["append", &text]);
     assert!(reply.starts_with("ok "), "{reply}");
@@ -278,7 +283,7 @@ fn dead_leader(lab: &Lab) {
     assert!(new.node != old.node && new.term != old.term, "{old:?} then {new:?}");
     docker(&["container", "start", &old.node]);
     lab.assert_replicated(&NODES, &["SET 5", &text]);
-    assert_eq!(lab.wait_until_settled(&NODES).node, new.node, "the revived node follows");
+    assert_eq!(lab.wait_until_settled(&NODES).node, new.node, "the old leader must rejoin as a follower");
 }
 
 fn dead_follower(lab: &Lab) {
@@ -295,13 +300,14 @@ fn dead_follower(lab: &Lab) {
 fn cluster_recovers_when_node_addresses_change(lab: &Lab) {
     lab.stop("node_1");
     lab.stop("node_2");
-    // One of three can commit nothing, says so and does not claim success.
+    // The remaining node cannot commit, so the client must fail and give the reason.
     let minority_write = output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
     assert_eq!(minority_write.status.code(), Some(1), "{minority_write:?}");
     assert!(
         String::from_utf8_lossy(&minority_write.stderr).contains("; node_1 and node_2 are unreachable"),
         "{minority_write:?}"
     );
+    // Starting the containers in reverse order makes Docker assign them different addresses.
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(lab.client(&["append", "together"]).starts_with("ok "));
@@ -344,7 +350,7 @@ fn http_api_works_and_is_published_on_localhost_only(lab: &Lab) {
     let (code, _) = http(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put);
     assert_eq!(code, "204");
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 3 {
-        // Each port answers from its own node, which may lag a moment.
+        // Each port reads from its own node, which may lag briefly.
         wait_for("the list is on every node", || {
             (http(port, "GET /keys/a", "", "") == ("200".to_string(), "[\"cat\",\"dog\"]".to_string())).then_some(())
         });
@@ -353,7 +359,7 @@ fn http_api_works_and_is_published_on_localhost_only(lab: &Lab) {
     let (code, body) = http(HTTP_BASE_PORT + 1, "GET /keys/a", "", "");
     assert!(code == "503" && body.contains("node_2"), "{code} {body}");
     let (code, _) = http(HTTP_BASE_PORT + 1, "POST /keys/a", &headers, put);
-    assert_eq!(code, "204", "a write finds the leader whichever port it comes to");
+    assert_eq!(code, "204", "a write must reach the leader from any port");
     docker(&["container", "start", "node_2"]);
     let published = docker(&["port", "web"]);
     assert!(
@@ -362,11 +368,11 @@ fn http_api_works_and_is_published_on_localhost_only(lab: &Lab) {
     );
 }
 
-/// Status code and body of one request to a port of this machine.
+/// Sends an HTTP request to a local port, and returns the status code and the body.
 fn http(port: u16, method_and_path: &str, headers: &str, body: &str) -> (String, String) {
     let request =
         format!("{method_and_path} HTTP/1.1\r\nHost: localhost:{port}\r\nConnection: close\r\n{headers}\r\n{body}");
-    let response = wait_for("an answer of the web service", || {
+    let response = wait_for("the web service responds", || {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
         stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
         stream.write_all(request.as_bytes()).ok()?;
@@ -378,29 +384,30 @@ fn http(port: u16, method_and_path: &str, headers: &str, body: &str) -> (String,
     (head.split(' ').nth(1).unwrap_or_default().to_string(), body.trim_end().to_string())
 }
 
-/// The first day: the printed text is true, a second request does no harm, the nodes know their number.
+/// Checks a new user's first steps: the printed URLs work, the demo is safe to repeat, and the client learns the
+/// cluster size from the nodes.
 fn fresh_five_node_cluster_is_usable(lab: &Lab) {
     let services = run_ok(&mut compose(&["config"]));
-    assert_eq!(services.matches("context:").count(), 1, "one service builds the image:\n{services}");
+    assert_eq!(services.matches("context:").count(), 1, "exactly one service must build the image:\n{services}");
     let urls = docker(&["logs", "web"]) + &docker(&["logs", "web_five"]);
     for (node, port) in FIVE_NODES.iter().zip(HTTP_BASE_PORT..) {
         assert!(urls.contains(&format!("{node} at http://localhost:{port}\n")), "{urls}");
-        assert_eq!(http(port, "GET /", "", "").0, "200", "the page is at the address that is printed");
+        assert_eq!(http(port, "GET /", "", "").0, "200", "the printed URL must serve the page");
     }
-    // A second terminal that does not know the size.
+    // Simulate a second terminal, in which `CLUSTER_SIZE` is not set.
     let table = run_ok(compose(&["run", "--rm", "-T", "client", "status"]).env_remove("CLUSTER_SIZE"));
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 5, "{table}");
     let (log_before, demo_output) = (lab.log("node_1"), run_ok(compose_with_size(5, &["up"]).args(["client"])));
     assert!(demo_output.contains("already has the sample strings"), "{demo_output}");
     assert_eq!(lab.log("node_1"), log_before);
-    // Roles have colours although there is no terminal.
+    // The log output is coloured even without a terminal.
     assert!(docker(&["logs", "node_1"]).contains("\x1b["), "no colours");
-    // From another container of the network.
+    // The web service is reachable from another container on the Compose network.
     let request =
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    // A teacher with Docker and without Rust.
+    // `client verify` works through Compose, for teachers without Rust. Exit code 3 means that the log is incomplete.
     let mut verify = compose_with_size(5, &["run", "--rm", "-T", "client", "verify", "-"]);
     verify.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut verify = verify.spawn().unwrap_or_else(|error| panic!("{verify:?}: {error}"));
@@ -411,7 +418,8 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
     assert!(has_verdict && matches!(write_result, Some(Ok(()))), "{result:?}");
 }
 
-/// The partition of client/docs/http.md: the gateway reaches all nodes, so a write goes to only one node.
+/// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides, so `?only=node` is needed
+/// to send a write to the minority.
 fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
     let leader = lab.wait_until_settled(&FIVE_NODES).node;
     let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
@@ -428,23 +436,27 @@ fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
     assert!(code == "503" && body.contains("no other node was tried"), "{code} {body}");
     let (code, body) = put(other, "?only=node", "minority");
     assert!(code == "503", "{code} {body}");
-    assert_eq!(put(other, "", "majority").0, "204", "without ?only=node it finds the leader on the other side");
+    assert_eq!(put(other, "", "majority").0, "204", "without ?only=node, the write must reach the majority's leader");
     lab.client(&["heal"]);
     lab.wait_until_settled(&FIVE_NODES);
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 5 {
-        wait_for("all have the majority's list", || {
+        wait_for("every node has the majority's value", || {
             (http(port, "GET /keys/a", "", "").1 == "[\"majority\"]").then_some(())
         });
     }
 }
 
-/// Docker publishes a port or fails. The nodes run anyway, and other ports are the fix.
+/// Docker cannot start `web` if one of its ports is in use. The nodes must still run, and setting `HTTP_PORTS` must fix
+/// the problem.
 fn port_conflict_affects_only_web_service(lab: &Lab) {
     docker(&["rm", "-f", "web", "lab"]);
     let blocker = TcpListener::bind(("127.0.0.1", HTTP_BASE_PORT + 1)).unwrap_or_else(|error| panic!("{error}"));
     let up = output(&mut compose(&["up", "-d"]));
     let stderr = String::from_utf8_lossy(&up.stderr).into_owned();
-    assert!(!up.status.success() && stderr.contains("address already in use"), "the manual quotes this: {stderr}");
+    assert!(
+        !up.status.success() && stderr.contains("address already in use"),
+        "expected the error that the manual quotes: {stderr}"
+    );
     lab.client(&["status"]);
     let ports = format!("{}-{}", HTTP_BASE_PORT + 20, HTTP_BASE_PORT + 22);
     run_ok(compose(&["up", "-d"]).env("HTTP_PORTS", ports));
@@ -457,12 +469,14 @@ fn port_conflict_affects_only_web_service(lab: &Lab) {
     drop(blocker);
 }
 
-/// With the commands of client/docs/data.md: first only the file `committed` is deleted, then all files.
+/// Runs two recovery procedures of client/docs/data.md. The first deletes only the file `committed`. The second deletes
+/// all files, so the node must be readmitted: the cluster must accept its new disk.
 fn node_with_wiped_volume_can_be_readmitted(lab: &Lab) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
         let (_, section) =
             include_str!("../../client/docs/data.md").split_once(heading).expect("a heading of client/docs/data.md");
-        let (_, commands) = section.split_once("```\ndocker container stop node_3\n").expect("it stops the node");
+        let (_, commands) =
+            section.split_once("```\ndocker container stop node_3\n").expect("the section stops node_3");
         lab.assert_replicated(&NODES, &["SET 5"]);
         lab.stop("node_3");
         run_ok(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));
@@ -472,14 +486,14 @@ fn node_with_wiped_volume_can_be_readmitted(lab: &Lab) {
     lab.assert_replicated(&NODES, &["SET 5"]);
 }
 
-/// With the commands of README. The nodes have other timers here, and `scenario` must be told.
+/// The test cluster has short timers, so they are passed to the README's `client scenario` command as flags.
 fn readme_four_runs_command_passes(_: &Lab) {
     run_ok(&mut compose(&["up", "-d", "lab"]));
     let command = readme::command("four-runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
     let played = run_in_shell(&format!("{} {timers}", command.replace(" -it ", " ")), "");
     assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
-    // Without colour codes, as client/docs/verify.md has it.
+    // Strip the colour codes with the command from client/docs/verify.md.
     let filter =
         include_str!("../../client/docs/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
     let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
@@ -490,7 +504,7 @@ fn readme_four_runs_command_passes(_: &Lab) {
     let plain = plain.unwrap_or_else(|error| panic!("{error}"));
     assert!(!plain.contains('\x1b'));
     assert_log_verifies(&plain, &["typical run", "split vote", "dead leader", "dead follower"]);
-    // With the command of client/docs/log.md.
+    // The Docker command in client/docs/log.md must accept the saved log.
     let command = include_str!("../../client/docs/log.md").lines().find(|line| line.starts_with("docker "));
     let result = run_in_shell(command.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
     assert!(result.status.success(), "{result:?}");
@@ -503,14 +517,14 @@ fn image_is_set_up_correctly(_: &Lab) {
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
-    // An optimized binary has no switch for the tests of other systems.
+    // Release binaries must not contain the test switch that imitates Windows sockets.
     let switches = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
     assert_eq!(docker(&["exec", "node_1", "sh", "-c", switches]), "/usr/local/bin/node:0\n/usr/local/bin/client:0\n");
-    // In another container, as a dev container, the client looks for a `client cluster` too.
+    // Outside the project's image, for example in a dev container, the client also looks for a local `client cluster`.
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let stderr = String::from_utf8_lossy(&run_in_shell(command, "").stderr).into_owned();
     assert!(stderr.contains("127.0.0.1:26001: no `client cluster` is running"), "{stderr}");
-    // Neither the health check nor `status` is an event of the node.
+    // Neither the health check nor `client status` may cause a log line.
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");
 }

@@ -1,14 +1,14 @@
-//! Runs the commands of README.md as they are written there.
+//! Runs the commands of README.md verbatim against the Docker Compose cluster.
 
 use std::process::Command;
 
 use crate::lab::{Lab, NODES, compose_with_real_timers, docker, is_compose_1, run_ok, wait_for};
 
 const README: &str = include_str!("../../README.md");
-/// The number of lines that fit on the first screen.
+/// The number of lines at the top of the README that are visible without scrolling.
 const FIRST_SCREEN_LINES: usize = 25;
 
-/// Returns the commands that stand on a line of their own, below their captions.
+/// Returns the commands in the first `lines` lines of the README. A command is an indented line in backticks.
 fn commands(lines: usize) -> impl Iterator<Item = &'static str> {
     README.lines().take(lines).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
 }
@@ -39,7 +39,7 @@ fn first_screen_has_the_basic_commands() {
     assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
 }
 
-/// Runs the first screen's commands on plain Raft, and removes the containers.
+/// Runs the README's basic commands on a cluster with pre-vote off, and then removes the containers.
 pub fn first_steps_work_without_pre_vote(lab: &Lab) {
     let mut up = compose("PRE_VOTE=off");
     run_ok(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
@@ -51,7 +51,9 @@ pub fn first_steps_work_without_pre_vote(lab: &Lab) {
     lab.wait_until_settled(&NODES);
     assert!(run("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     if !is_compose_1() {
-        wait_for("`lab` repeats the restarted node", || docker(&["logs", "lab"]).contains(" COMMIT ").then_some(()));
+        wait_for("the `lab` container relays the restarted node's output", || {
+            docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())
+        });
     }
     let output = run_ok(&mut compose("logs"));
     assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");

@@ -1,4 +1,6 @@
-//! The search: breadth first, so what it finds first is the shortest.
+//! Breadth-first search for the shortest story that reaches a goal or violates a safety property of Raft. A story is a
+//! script of commands such as `timer 1`. Its length is counted in moves: timer firings, message deliveries, crashes,
+//! restarts and client requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,16 +18,16 @@ use crate::play::{Story, judge};
 use crate::types::{NodeId, Role, Term};
 use crate::verify::property::Property;
 
-/// What stories may contain.
+/// Upper limits for the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     pub moves: usize,
     pub crashes: usize,
     pub appends: usize,
     pub reads: usize,
-    /// No node stands for election in a later term.
+    /// The highest term in which a node may start an election.
     pub terms: Term,
-    /// How many situations the search may remember.
+    /// The maximum number of states to store.
     pub states: usize,
 }
 
@@ -45,33 +47,32 @@ impl Default for Bounds {
 
 #[derive(Debug, Default)]
 pub struct SearchResult {
-    /// The shortest story that reaches the goal, or breaks a promise.
+    /// The shortest story that reaches the goal, if one was found.
     pub story: Option<Vec<String>>,
-    /// All stories of so many moves were tried.
+    /// All stories with up to this many moves have been tried.
     pub depth: usize,
-    /// Nothing is left to try within the bounds.
+    /// True if every state within the bounds has been visited.
     pub complete: bool,
     pub states: usize,
-    /// It had to remember too many.
     exceeded_state_limit: bool,
 }
 
-/// What is sought.
 #[derive(Clone, Debug)]
 pub enum SearchGoal {
-    /// A story that breaks any promise.
+    /// A violation of any safety property.
     AnyViolation,
     Violation(Property),
-    /// One after the other: lines that all of these claims find.
+    /// A sequence of steps. A step is complete when each of its claims (assertions about log output) has matched a log
+    /// line.
     LogLines(Vec<Vec<Claim>>),
 }
 
 impl SearchGoal {
-    /// The goals of a story. `*: STATE` is a claim for each node.
+    /// Parses the `goal` lines of a story. A claim that starts with `*: ` is expanded into one claim per node.
     fn from_story(story: &str, members: Members) -> Result<SearchGoal, String> {
         let mut steps = Vec::new();
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
-            let (_, claim) = goal.split_once("see ").ok_or("a goal sees something")?;
+            let (_, claim) = goal.split_once("see ").ok_or("a goal must contain `see`")?;
             if let Some(property) = claim.strip_prefix("judge: ") {
                 return judge::property(property).map(SearchGoal::Violation);
             }
@@ -98,7 +99,7 @@ impl SearchGoal {
 struct SearchState {
     cluster: ClusterState,
     history: History,
-    /// How many steps of the goal are reached, and which claims of the next one hold, as bits.
+    /// The number of completed steps of the goal, and a bit set of the matched claims of the next step.
     goal_progress: (usize, u64),
     crashes: usize,
     appends: usize,
@@ -106,7 +107,7 @@ struct SearchState {
 }
 
 impl SearchState {
-    /// Makes a move. Is the goal reached?
+    /// Applies the move. Returns true if the goal is reached.
     fn apply(&mut self, next_move: Move, search: &Search) -> bool {
         match next_move {
             Move::Crash { .. } => self.crashes += 1,
@@ -125,12 +126,13 @@ impl SearchState {
         reached
     }
 
-    /// Makes a move after which the story goes on.
+    /// Applies the move, and drops the messages that later moves do not need.
     fn apply_and_prune(&mut self, next_move: Move, search: &Search) {
         self.apply(next_move, search);
         self.cluster.prune_messages(&search.permutations, search.goal.ignores_output());
     }
 
+    /// Matches the last move's log output against the goal. Returns true if all steps are complete.
     fn update_goal_progress(&mut self, steps: &[Vec<Claim>]) -> bool {
         for event in &self.cluster.events {
             let text = event.to_string();
@@ -148,12 +150,13 @@ impl SearchState {
         self.goal_progress.0 == steps.len()
     }
 
-    /// The nodes with their past, and the messages under way; of all names for the nodes those with the least number.
+    /// Returns a hash of the nodes and their history, and the sorted hashes of the messages in flight. Uses the
+    /// permutation of the node ids that gives the smallest result, so that symmetric states have equal hashes.
     fn canonical_hash(&self, search: &Search) -> (u128, Vec<u64>) {
         let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
         let mut counts = StateHasher::new();
         let bounds = &search.bounds;
-        // What has no bound need not be counted.
+        // A counter without a limit cannot affect later moves, so it is not hashed.
         let bounded_count = |used: &usize, limit: usize| if limit == usize::MAX { 0 } else { *used as u64 };
         counts.add(
             bounded_count(crashes, bounds.crashes) << 32
@@ -189,7 +192,6 @@ impl SearchState {
         (min_hash, messages.min().unwrap_or_default())
     }
 
-    /// All that can happen next.
     fn possible_moves(&self, bounds: &Bounds) -> Vec<Move> {
         let mut moves = Vec::new();
         let running_nodes = self.cluster.running_nodes();
@@ -222,12 +224,13 @@ impl SearchState {
     }
 }
 
-/// For each state of the nodes with their past: the messages under way, each time that it came. One with no more
-/// messages than an earlier one can do nothing new, since a message may always be lost.
+/// Maps each hash of the nodes and their history to the sets of in-flight messages with which it was visited.
 #[derive(Default)]
 struct VisitedStates(HashMap<u128, Vec<Box<[u64]>>>);
 
 impl VisitedStates {
+    /// Records the state and returns true if it is new. It is not new if its messages are a subset of an earlier set,
+    /// because any message may be lost. `messages` must be sorted.
     fn insert(&mut self, (nodes_hash, messages): (u128, Vec<u64>)) -> bool {
         let message_sets = self.0.entry(nodes_hash).or_default();
         let is_new = !message_sets.iter().any(|earlier| {
@@ -241,13 +244,14 @@ impl VisitedStates {
     }
 }
 
-/// The first way to a situation: its last move, and where the next ones stand. No situation but the first is kept: the
-/// search makes the moves again.
+/// A node of the search tree, which represents the first path found to a state. Only the initial state is stored. The
+/// search rebuilds the others by replaying the moves.
 struct TreeNode {
     last_move: Move,
+    /// The children are consecutive elements of `Search::tree`, starting at this index.
     first_child: u32,
     child_count: u16,
-    /// Nothing new comes after it.
+    /// True if the subtree cannot produce any more new states.
     exhausted: bool,
 }
 
@@ -261,8 +265,8 @@ struct Search {
 }
 
 impl Search {
-    /// Goes to all situations that are `left` moves away, and tries one more there. Is there a new one? If the goal is
-    /// reached, `path` stays as it was.
+    /// Descends `remaining_depth` levels from this tree node, and tries every possible move from each state there.
+    /// Returns false if the subtree is exhausted. If the goal is reached, `path` contains the moves that lead to it.
     fn expand(&mut self, tree_index: usize, remaining_depth: usize, state: &SearchState, path: &mut Vec<Move>) -> bool {
         let mut has_new_states = false;
         if remaining_depth > 0 {
@@ -283,12 +287,13 @@ impl Search {
             }
         } else {
             let first_child = self.tree.len();
-            // Nothing comes after the last move, so what it leads to need not be known.
+            // States at the maximum depth are never expanded, so they are not stored.
             let is_last_move = self.result.depth + 1 == self.bounds.moves;
             for next_move in state.possible_moves(&self.bounds) {
                 let mut next_state = state.clone();
                 if next_state.apply(next_move, self) {
                     path.push(next_move);
+                    // This placeholder stops the search. `search` replaces it with the story for `path`.
                     self.result.story = Some(Vec::new());
                     return true;
                 }
@@ -312,7 +317,7 @@ impl Search {
     }
 }
 
-/// All orders of 1 to `size`.
+/// Returns all permutations of `1..=size`.
 fn all_permutations(size: u64) -> Vec<Vec<u64>> {
     (0..size).fold(vec![vec![]], |prefixes, _| {
         let extend = |prefix: &Vec<u64>| {
@@ -323,8 +328,8 @@ fn all_permutations(size: u64) -> Vec<Vec<u64>> {
     })
 }
 
-/// Looks for the shortest story that goes on after these lines and reaches their goal. Without a goal: that breaks a
-/// promise.
+/// Searches for the shortest continuation of `story` that reaches its goals. If it has no goals, searches for a
+/// violation of any safety property.
 pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     let (mut cluster, mut history) = (VirtualCluster::default(), History::default());
     for line in Story::read(story).lines {
@@ -348,6 +353,7 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
         goal: SearchGoal::from_story(story, Members(size))?,
         permutations,
         visited: VisitedStates::default(),
+        // The root's move is a placeholder, and is never applied.
         tree: vec![TreeNode { last_move: Move::Timer(NodeId(0)), first_child: 0, child_count: 0, exhausted: false }],
         result: SearchResult::default(),
     };
@@ -366,7 +372,8 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     Ok(search.result)
 }
 
-/// These moves as the lines of a story. There a message arrives once: one that must arrive again is doubled before.
+/// Converts the moves to story commands. A story's `deliver` consumes the message, so a message that is needed again is
+/// duplicated first.
 fn story_lines(
     mut cluster: VirtualCluster,
     initial_state: SearchState,
@@ -377,7 +384,7 @@ fn story_lines(
     let format_links = |id: NodeId, peers: Vec<NodeId>| -> String {
         peers.iter().map(|peer| format!(" {}->{}", peer.0, id.0)).collect()
     };
-    // What arrives with each move.
+    // Find the message that each move delivers, if any.
     let mut state = initial_state.clone();
     let replay = |next_move: &Move| {
         let envelope =
@@ -414,13 +421,13 @@ fn story_lines(
                     .filter(|other| other.link == envelope.link);
                 let on_link: Vec<_> = on_link.collect();
                 let index = on_link.iter().position(|other| other.message == envelope.message);
-                let index = index.ok_or_else(|| format!("after {lines:?} this is not under way: {envelope:?}"))?;
+                let index = index.ok_or_else(|| format!("after {lines:?}, this is not in flight: {envelope:?}"))?;
                 let suffix = if on_link.len() == 1 { String::new() } else { format!(".{}", index + 1) };
                 let message = format!("{}->{}{suffix}", envelope.link.0.0, envelope.link.1.0);
                 let is_delivered_again =
                     delivered[step + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
                 let duplicate = is_delivered_again.then(|| format!("duplicate {message}"));
-                // The copy comes after all others.
+                // The duplicate is queued last, so the original keeps its position, which must now be explicit.
                 let message = if is_delivered_again {
                     format!("{}->{}.{}", envelope.link.0.0, envelope.link.1.0, index + 1)
                 } else {

@@ -1,7 +1,7 @@
-//! Three nodes and the messages between them, without time, disks and texts: so that a search can try a million of
-//! them.
+//! The cluster model of the state-space search: three nodes and the messages in flight between them. It has no clock,
+//! disk delays or message encoding, so that the search can visit millions of states.
 //!
-//! It does what [`VirtualCluster`] does; `the_search_moves_and_judges_as_a_story_does` compares the two.
+//! It must behave like [`VirtualCluster`], which `search_model_matches_virtual_cluster` checks.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,12 +20,14 @@ use crate::types::message::{Body, Conflict, Kind, Message};
 use crate::types::{ClusterId, Command, EntryId, Hello, NodeId, Persistent, Role};
 use crate::wire::peer;
 
+/// One transition of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
     Timer(NodeId),
-    /// The message at this place arrives. It stays: it may arrive again.
+    /// Delivers the message at this index of `in_flight`. The message stays in flight, so it can be delivered again.
     Deliver(usize),
-    /// `undetected`: by its leader, since the link from there is cut until it has started again.
+    /// If `undetected` is true, the leader's link to the node is cut until the restart, so the leader does not detect
+    /// the crash.
     Crash {
         id: NodeId,
         undetected: bool,
@@ -38,10 +40,10 @@ pub enum Move {
 #[derive(Clone, Debug)]
 pub struct Node {
     pub config: Config,
-    /// `None` while it is down.
+    /// `None` while the node is down.
     pub raft: Option<Raft>,
     pub disk: Persistent,
-    /// Its number under all names, once it is asked for.
+    /// The node's hash under each permutation of the node ids, computed on first use.
     cached_hashes: OnceCell<Vec<u128>>,
 }
 
@@ -59,12 +61,11 @@ pub struct ClusterState {
     pub in_flight: Vec<Arc<Envelope>>,
     pub window: Window,
     pub bug: Option<Bug>,
-    /// What the nodes have printed since this was emptied.
+    /// The events that the nodes have logged since this list was last cleared.
     pub events: Vec<Event>,
 }
 
 impl ClusterState {
-    /// Where a story stands.
     pub fn from_cluster(cluster: &VirtualCluster) -> ClusterState {
         let copy_node = |node: &crate::play::state::VirtualNode| Node {
             config: node.config.clone(),
@@ -75,7 +76,7 @@ impl ClusterState {
         let envelopes = cluster.in_flight.iter().map(|envelope| Envelope {
             link: envelope.link,
             hello: envelope.hello,
-            message: peer::decode(&envelope.line).expect("a node has written it"),
+            message: peer::decode(&envelope.line).expect("nodes send valid messages"),
             cached_hashes: OnceCell::new(),
         });
         ClusterState {
@@ -101,7 +102,8 @@ impl ClusterState {
         self.raft(id).is_some_and(|raft| raft.role() == Role::Leader)
     }
 
-    /// Those that have not noticed that the node is down.
+    /// Returns the running peers that treat the node as connected. If the node is down, they have not detected its
+    /// crash.
     pub fn peers_connected_to(&self, id: NodeId) -> Vec<NodeId> {
         let connected = |peer: &NodeId| *peer != id && self.raft(*peer).is_some_and(|raft| raft.is_connected(id));
         self.running_nodes().into_iter().filter(connected).collect()
@@ -120,12 +122,12 @@ impl ClusterState {
         }
     }
 
-    /// Carries it out, but for the next step.
+    /// Sends the messages and stores the records of one step. Returns the input for a follow-up step, if one is needed.
     fn handle_ready(&mut self, id: NodeId, ready: Ready) -> Option<Input> {
         let (early_messages, unsynced) = ready.split_at_sync();
         early_messages.into_iter().for_each(|(to, message)| self.send(id, to, message));
         for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
-            self.node_mut(id).disk.apply(record.clone()).expect("it can follow");
+            self.node_mut(id).disk.apply(record.clone()).expect("the record is valid for the stored state");
         }
         let mut next_input = None;
         for effect in unsynced.after_sync() {
@@ -141,7 +143,7 @@ impl ClusterState {
 
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
         if let Some(raft) = self.raft(from).filter(|_| self.raft(to).is_some()) {
-            // What it knows of the cluster once that is on its disk.
+            // The handshake contains the cluster id only after the sender has stored it on disk.
             let hello = Hello { cluster: self.nodes[&from].disk.identity.cluster, ..raft.hello() };
             self.in_flight.push(Envelope { link: (from, to), hello, message, cached_hashes: OnceCell::new() }.into());
         }
@@ -169,7 +171,8 @@ impl ClusterState {
                 if forgets_vote {
                     node.disk.voted_for = None;
                 }
-                // What a dead node has sent to it waits until it is back.
+                // Drop the messages to this node, except those from crashed senders: these can arrive after its
+                // restart.
                 let running_nodes = self.running_nodes();
                 self.in_flight.retain(|envelope| envelope.link.1 != id || !running_nodes.contains(&envelope.link.0));
                 let detects_crash = |peer: &NodeId| !(undetected && self.is_leader(*peer));
@@ -192,7 +195,7 @@ impl ClusterState {
                 for (node_id, peer_id) in links.clone().filter(|(node_id, peer_id)| {
                     is_notified(&(*node_id, *peer_id)) && is_notified(&(*peer_id, *node_id))
                 }) {
-                    let hello = self.raft(peer_id).expect("it runs").hello();
+                    let hello = self.raft(peer_id).expect("the peer is running").hello();
                     self.step(node_id, Input::Hello { hello });
                 }
                 for (node_id, peer_id) in links.filter(is_notified) {
@@ -203,8 +206,8 @@ impl ClusterState {
         }
     }
 
-    /// Of messages that are the same one is enough, since it can arrive again. `ignores_output`: nobody looks at what nodes
-    /// print; then those that can change nothing go, too.
+    /// Drops duplicate messages, because a single copy can be delivered repeatedly. If the search's goal does not
+    /// depend on log output (`ignores_output`), also drops the replies that can no longer change any state.
     pub fn prune_messages(&mut self, permutations: &[Permutation], ignores_output: bool) {
         let mut seen_hashes = BTreeSet::new();
         let envelopes = std::mem::take(&mut self.in_flight);
@@ -216,20 +219,20 @@ impl ClusterState {
         self.in_flight = kept;
     }
 
-    /// Does the leader find news in the round of this message?
+    /// Returns true if the message's heartbeat round is later than the round of the follower's last acknowledgement.
     fn has_new_round(&self, Envelope { link, message, .. }: &Envelope) -> bool {
         let (leader, peer, round) = match message.body {
             Body::AppendEntries { round, .. } => (link.0, link.1, round),
             Body::Rejected { round, .. } => (link.1, link.0, round),
             _ => return false,
         };
-        // A right node has what it has acknowledged.
+        // The round matters only if a follower rejects an entry that it has acknowledged, which requires a bug.
         self.bug.is_some() && self.raft(leader).is_some_and(|raft| raft.is_new_round(message.term, peer, round))
     }
 
-    /// A message under way, as a number under each name.
+    /// Returns the message's hash under each permutation.
     pub fn message_hashes(&self, envelope: &Envelope, permutations: &[Permutation], ignores_output: bool) -> Vec<u64> {
-        // Right nodes agree on one cluster.
+        // Correct nodes all have the same cluster id, so the id matters only with a bug.
         let cluster = envelope.hello.cluster.filter(|_| self.bug.is_some());
         let compute_hashes = || {
             permutations.iter().map(|permutation| envelope.state_hash(cluster, permutation, ignores_output)).collect()
@@ -242,7 +245,7 @@ impl ClusterState {
             .collect()
     }
 
-    /// The numbers of the nodes and of the messages, to compare two situations.
+    /// Returns the hashes of the nodes and of the messages, without permuting the node ids.
     pub fn hashes(&self) -> (Vec<u128>, Vec<u64>) {
         let disks = self.nodes.values().map(|node| node.config.disk.0).collect();
         let permutations = [Permutation { new_ids: (1..=self.nodes.len() as u64).collect(), disks }];
@@ -252,9 +255,9 @@ impl ClusterState {
         (self.nodes.values().map(|node| node.hashes(&permutations)[0]).collect(), messages)
     }
 
-    /// An answer that can change nothing, now or later: its term is over, or nobody waits for it. Terms never fall, and
-    /// a node takes a role once in a term: a candidate that has won or given up asks no more. (Wrong nodes may believe
-    /// old answers.)
+    /// Returns true for a reply that can never have an effect, because its term has ended or the receiver no longer
+    /// waits for it. This is permanent: terms never decrease, and a node is a candidate or a leader at most once per
+    /// term. A reply is kept if an injected bug makes the receiver accept stale replies.
     fn is_obsolete(&self, Envelope { link, message, .. }: &Envelope) -> bool {
         let node = &self.nodes[&link.1];
         let Some(raft) = &node.raft else { return false };
@@ -273,7 +276,7 @@ impl ClusterState {
 }
 
 impl Node {
-    /// Its number under each name.
+    /// Returns the node's hash under each permutation.
     pub fn hashes(&self, permutations: &[Permutation]) -> &[u128] {
         self.cached_hashes.get_or_init(|| permutations.iter().map(|permutation| self.state_hash(permutation)).collect())
     }
@@ -295,6 +298,7 @@ impl Node {
 }
 
 impl Envelope {
+    /// The top four bits of a hashed value identify the message type.
     fn state_hash(&self, cluster: Option<ClusterId>, permutation: &Permutation, ignores_output: bool) -> u64 {
         let Envelope { link, hello: _, message, cached_hashes: _ } = self;
         let mut hasher = StateHasher::new();
@@ -310,7 +314,7 @@ impl Envelope {
             Body::RequestVoteReply { granted } => hasher.add(2 << 60 | u64::from(*granted)),
             Body::AppendEntries { prev, commit, heartbeat, round: _, entries, sum: _ } => {
                 add_entry_id(3, *prev);
-                // It is only printed.
+                // The `heartbeat` flag affects only log output.
                 hasher.add(u64::from(*heartbeat && !ignores_output) << 63 | commit);
                 entries.iter().for_each(|entry| hasher.add(permutation.entry(entry)));
             }
@@ -321,11 +325,11 @@ impl Envelope {
                 hasher.add(if let Conflict::Term(first) = conflict { first.term } else { 0 });
             }
             Body::TermIsOver => hasher.add(6 << 60),
-            // Wrong nodes can found two clusters. The disk is the receiver's own.
+            // Buggy nodes can form two clusters, which refuse each other. `disk` is always the receiver's disk.
             Body::Refused { disk: _ } => hasher.add(7 << 60),
-            other => unreachable!("{other:?} in a search"),
+            other => unreachable!("{other:?} is never sent during a search"),
         }
-        // The last bit is for news.
+        // The lowest bit is reserved for `has_new_round`.
         hasher.finish() as u64 & !1
     }
 }

@@ -1,8 +1,9 @@
-//! Nodes, entries and disks as numbers, under any names.
+//! Hashing for the state-space search. Nodes, entries and disks are encoded as integers under a permutation of the node
+//! ids, so that the search can detect symmetric states.
 
 use crate::types::{ClusterId, Command, Entry, Identity, NodeId};
 
-/// Mixes numbers into one, as wyhash does (Wang Yi): multiplies to twice the length, and folds.
+/// A 128-bit hasher. Like Wang Yi's wyhash, it multiplies two 64-bit values and XORs the halves of the product.
 #[derive(Clone, Copy, Debug)]
 pub struct StateHasher(u64, u64);
 
@@ -25,12 +26,12 @@ impl StateHasher {
     }
 }
 
-/// Other names for the nodes. No rule looks at a name, so two situations that differ only in names are alike.
+/// A renumbering of the nodes. No rule of Raft depends on the value of a node id, so renumbered states are equivalent.
 #[derive(Clone, Debug)]
 pub struct Permutation {
-    /// The new name of node_1, node_2 …
+    /// The new ids of node_1, node_2 and so on.
     pub new_ids: Vec<u64>,
-    /// The disk of each.
+    /// The disk ids of the nodes, in the same order.
     pub disks: Vec<u64>,
 }
 
@@ -43,11 +44,12 @@ impl Permutation {
         id.map_or(0, |id| self.node(id))
     }
 
+    /// Encodes the nodes as a bit set.
     pub fn node_set<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> u64 {
         nodes.fold(0, |bits, id| bits | 1 << self.node(*id))
     }
 
-    /// A cluster has the name of a disk.
+    /// A cluster id is the disk id of the cluster's first leader. Returns that node's new id, or 0 if there is none.
     pub fn cluster(&self, cluster: Option<ClusterId>) -> u64 {
         let owner = cluster.and_then(|ClusterId(disk)| self.disks.iter().position(|other| *other == disk));
         owner.map_or(0, |index| self.new_ids[index])
@@ -57,7 +59,8 @@ impl Permutation {
         self.cluster(*cluster) << 32 | self.node_set(disks.keys())
     }
 
-    /// The search appends `SET 2` at node_2.
+    /// Encodes an entry. Bits 16 to 18 distinguish the kinds of command. The text `SET n` is renumbered too, because
+    /// the search appends it at node n.
     pub fn entry(&self, Entry { id, command }: &Entry) -> u64 {
         let command_hash = match command {
             Command::Append { text, .. } => match text.strip_prefix("SET ").and_then(|node| node.parse().ok()) {
@@ -68,7 +71,7 @@ impl Permutation {
                 1 << 18 | self.cluster(registration.cluster) << 8 | self.node_set(registration.disks.keys())
             }
             Command::Noop => 0,
-            other => unreachable!("{other:?} in a search"),
+            other => unreachable!("the search never appends {other:?}"),
         };
         id.term << 40 | id.index << 24 | command_hash
     }

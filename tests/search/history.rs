@@ -1,4 +1,5 @@
-//! What has ever been true in a story, and what that breaks: the promises of Figure 3 that concern more than one node.
+//! Records the leaders and committed entries along one path of the state-space search, and checks the safety properties
+//! that involve more than one node (Figure 3 of the Raft paper).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +11,14 @@ use crate::verify::property::Property;
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// Each leader, with the log that it was elected with.
+    /// Every leader so far, with its log at the time of its election.
     leaders: BTreeMap<(Term, NodeId), Arc<[EntryId]>>,
-    /// Each committed entry, with the first term in which a node knew it.
+    /// Every committed entry, with the lowest term in which any node treated it as committed.
     committed: Vec<(Entry, Term)>,
 }
 
 impl History {
-    /// Which promises does the situation break?
+    /// Adds the state to the history, and returns the violated properties.
     pub fn observe(&mut self, ClusterState { nodes, .. }: &ClusterState) -> Vec<Property> {
         let mut violations = Vec::new();
         for (id, node) in nodes {
@@ -27,7 +28,7 @@ impl History {
                 if self.leaders.range((term, NodeId(0))..(term + 1, NodeId(0))).next().is_some() {
                     violations.push(Property::ElectionSafety);
                 }
-                // The first entry of its term is its own.
+                // Entries of the leader's own term were appended after its election.
                 let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
                 self.leaders.insert((term, *id), earlier_entries.collect());
             }
@@ -60,11 +61,12 @@ impl History {
         violations
     }
 
-    /// What can still matter, as a number. What an old leader commits after a new one was elected, it could have
-    /// committed before, with the same moves: so the logs of leaders do not count.
+    /// Hashes the parts of the history that can still cause a violation. The leaders' logs are left out: if an old
+    /// leader commits an entry after a new leader's election, the same moves in another order commit it before that
+    /// election.
     pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
         let mut hasher = StateHasher::new();
-        // No new leader can come in a term that all nodes have left.
+        // No further leader can be elected in a term that all nodes have left.
         let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
         let leaders = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
             let mut leader_hasher = StateHasher::new();

@@ -1,7 +1,7 @@
-//! What decides how a node goes on, as numbers: two nodes with the same ones do the same from now on, whatever else
-//! differs.
+//! Hashes the state of a Raft node for the state-space search. Two nodes with the same hash behave identically from
+//! then on, even if other fields differ.
 //!
-//! [`FIELDS`] names all fields that a leader's state has, so a new one must be weighed here.
+//! [`FIELDS`] classifies every field as hashed or ignored, and a test fails if a new field is not listed there.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::play::search::nodes_after_story;
 use crate::raft::progress::Mode;
 use crate::types::{NodeId, Term};
 
-/// The fields of a node: those that decide something, and the others. A search has neither snapshots nor lost disks, no
-/// rule looks at the time without pre-vote, and all is on disk between two steps.
+/// Each row has a type, its hashed fields and its ignored fields. The ignored fields cannot affect the search: it has
+/// no snapshots or lost disks, no rule reads the time without pre-vote, and every write is synced before the next step.
 const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
@@ -21,7 +21,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
         "config now leader_commit last_applied reporting snapshot incoming_snapshot discarded_snapshot \
          saved_commit diverged_at last_contact append_burst window ready",
     ),
-    // What waits is for clients alone.
+    // Pending requests affect only the replies to clients.
     ("Leader", "progress round", "pending_writes pending_bytes heartbeat_due round_due pending_reads"),
     (
         "Progress",
@@ -37,7 +37,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
          last_batch_number last_metadata_batch_number",
     ),
     ("Trust", "identity last_hello untrusted", "local rules refused_by"),
-    // Stories are too short to fill it.
+    // The searched runs are too short to reach the flow control limits.
     ("Flow", "", "inflight inflight_bytes batch_limit"),
 ];
 
@@ -46,9 +46,11 @@ impl Raft {
         self.links.get(&peer) == Some(&PeerState::Connected)
     }
 
-    /// Does this node lead the term, and is the round a later one than when the peer last acknowledged an entry?
-    /// Nothing else is ever asked of a round, but by reads; and with the next acknowledgement all rounds until then are
-    /// old.
+    /// Returns true if this node is the leader of `term`, and `round` (a heartbeat round number) is later than the
+    /// round in which the peer last acknowledged a new entry.
+    ///
+    /// The hash uses this result instead of the round number. Apart from reads, rounds are used only in this
+    /// comparison, and the next acknowledgement makes it false for all existing rounds.
     pub(crate) fn is_new_round(&self, term: Term, peer: NodeId, round: u64) -> bool {
         match &self.state {
             State::Leader(leader) if self.current_term == term => round > leader.progress[&peer].acknowledged_round,
@@ -56,6 +58,7 @@ impl Raft {
         }
     }
 
+    /// The constants in the top bits are tags: they mark the end of the log, and distinguish the roles.
     pub(crate) fn hash_state(&self, permutation: &Permutation, hasher: &mut StateHasher) {
         hasher.add(self.current_term << 8 | permutation.optional_node(self.voted_for));
         self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.entry(entry)));
@@ -80,7 +83,7 @@ impl Raft {
             }
             State::Leader(leader) => {
                 hasher.add(3 << 60);
-                // In any order of the peers.
+                // The hashes are summed, so that the order of the peers does not matter.
                 let peer_hashes = leader.progress.iter().map(|(peer, progress)| {
                     let mut peer_hasher = StateHasher::new();
                     peer_hasher.add(permutation.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
@@ -89,7 +92,7 @@ impl Raft {
                     peer_hasher.add(match progress.mode {
                         Mode::Probe { in_flight } => u64::from(in_flight),
                         Mode::Pipeline => 2,
-                        Mode::Snapshot { .. } => unreachable!("a snapshot in a search"),
+                        Mode::Snapshot { .. } => unreachable!("the search takes no snapshots"),
                     });
                     peer_hasher.finish() as u64
                 });
@@ -99,10 +102,10 @@ impl Raft {
     }
 }
 
-/// The fields in this debug text, each with the struct or the variant that has it.
+/// Parses `Debug` output. Returns each field as a pair of its struct or variant name and its own name.
 fn field_names(text: &str) -> BTreeSet<(String, String)> {
     let (mut fields, mut enclosing_types, mut word) = (BTreeSet::new(), Vec::new(), String::new());
-    // Without strings, which may hold anything.
+    // Skip string literals, which may contain braces and colons.
     for c in text.split('"').step_by(2).flat_map(str::chars) {
         match c {
             '{' => enclosing_types.push(std::mem::take(&mut word)),
@@ -118,7 +121,7 @@ fn field_names(text: &str) -> BTreeSet<(String, String)> {
     fields
 }
 
-/// A search that does not look at such a field takes different situations for the same.
+/// If the hash omitted a field that affects behaviour, the search would treat different states as equal.
 #[test]
 fn every_node_field_is_classified() {
     let story = "lab 3 pre-vote=off\ntimer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ncrash 3\nrestart 3";
@@ -130,7 +133,7 @@ fn every_node_field_is_classified() {
             all_fields.iter().filter(|(owner, _)| owner == type_name).map(|(_, field)| &**field).collect();
         assert_eq!(
             actual, listed,
-            "{type_name}: does the new field decide how a node goes on? Then add it to `likeness`, too"
+            "{type_name}: list each field in `FIELDS`. If it affects behaviour, also add it to `hash_state`."
         );
     }
 }

@@ -1,13 +1,15 @@
-//! All stories up to a number of moves: does one of them break a promise of Raft, or reach the goal of a level?
+//! Exhaustive search over all stories (scripts of commands such as `timer 1`) up to a given number of moves. It checks
+//! that no story violates a safety property of Raft, and that each level (a puzzle story with goals) states its true
+//! minimum number of moves.
 //!
-//! A move is what a reader can let happen on the page: see [`Score`](super::Score). A message may be late, lost, or
-//! arrive again and again. What makes the search finite:
+//! A move is a timer firing, a message delivery, a crash, a restart or a client request. Any message may be delayed,
+//! lost or delivered repeatedly. These reductions keep the state space finite:
 //!
-//! - Two situations are alike if all nodes will do the same in both (`likeness`), whatever the time is. Only pre-vote
-//!   looks at the time, so a search wants `pre-vote=off`.
-//! - If they differ in the names of nodes alone, they are alike too.
-//! - An answer that nobody waits for any more is left out, and so is a message that is there already.
-//! - A situation with the same nodes as an earlier one, and no more messages, can do nothing new.
+//! - States are compared by a hash of the fields that determine the nodes' behaviour, without the time. Only pre-vote
+//!   depends on the time, so a searched story must set `pre-vote=off`.
+//! - States that differ only by a permutation of the node ids are equivalent.
+//! - Duplicate messages are dropped, and so are replies that can no longer have an effect.
+//! - A state is skipped if an earlier state had the same nodes and a superset of its messages.
 
 mod bfs;
 mod cluster_state;
@@ -34,14 +36,13 @@ use crate::types::NodeId;
 use crate::verify::property::Property;
 use crate::wire::peer;
 
-/// Whatever is late, is lost, or arrives twice.
 #[test]
 fn no_short_story_violates_safety() {
     let result = search("lab 3 pre-vote=off", Bounds { moves: 7, ..Bounds::default() }).unwrap();
     assert_eq!((result.depth, result.story), (7, None));
 }
 
-/// However long a story of two terms is, if no node dies and no client comes.
+/// Covers stories of any length, without crashes or client requests.
 #[test]
 #[ignore = "long"]
 fn no_story_of_two_terms_violates_safety() {
@@ -50,29 +51,30 @@ fn no_story_of_two_terms_violates_safety() {
     assert_eq!((result.complete, result.story), (true, None));
 }
 
-/// Checks the levels whose goals need so many moves: fewer do not reach them, and so many do.
+/// Checks that each selected level can be solved in the number of moves that it states, and not in fewer. `is_selected`
+/// receives the level's file name and that number.
 fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
     let mut checked = 0;
     for file in fs::read_dir(dir).unwrap().map(Result::unwrap) {
         let (name, text) = (file.file_name().display().to_string(), fs::read_to_string(file.path()).unwrap());
         let goal = text.lines().filter_map(|line| line.strip_prefix("goal ")).next_back().expect("a level has a goal");
-        let min_moves: usize = goal.split(' ').next().unwrap().parse().expect("the last goal says the fewest moves");
+        let min_moves: usize = goal.split(' ').next().unwrap().parse().expect("the last goal has a move count");
         if !is_selected(&name, min_moves) {
             continue;
         }
         let shorter = search(&text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
-        assert_eq!((shorter.depth, &shorter.story), (min_moves - 1, &None), "{name} can be reached like this");
-        // That it can be reached at all is soon found if little may happen.
+        assert_eq!((shorter.depth, &shorter.story), (min_moves - 1, &None), "{name} has a shorter solution");
+        // Any solution of this length is enough, and tight bounds find one quickly.
         let tight_bounds = |crashes| Bounds { moves: min_moves, crashes, appends: 0, reads: 0, ..Bounds::default() };
         let solution = [0, 1].into_iter().find_map(|crashes| search(&text, tight_bounds(crashes)).unwrap().story);
-        let story = solution.unwrap_or_else(|| panic!("{name} cannot be reached with {min_moves} moves")).join("\n");
+        let story = solution.unwrap_or_else(|| panic!("{name} cannot be solved in {min_moves} moves")).join("\n");
         let score = super::story(&format!("{text}{story}")).score.unwrap();
-        assert_eq!(score.reached, Some(min_moves as u64), "the page does not see that {name} is reached:\n{story}");
-        println!("{name}: {min_moves} moves, after {} situations\n{story}\n", shorter.states);
+        assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
+        println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter.states);
         checked += 1;
     }
-    assert!(checked > 0, "no level has this name");
+    assert!(checked > 0, "no level was selected");
 }
 
 #[test]
@@ -80,7 +82,8 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
 }
 
-/// `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture` tells how to reach this one.
+/// To print the solution of one level: `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored
+/// --nocapture`.
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
@@ -88,7 +91,7 @@ fn no_level_can_be_solved_in_fewer_moves() {
     check_levels(|name, _| name.starts_with(&prefix));
 }
 
-/// The nodes of a story.
+/// Plays the story, and returns the nodes that are running at its end.
 pub fn nodes_after_story(story: &str) -> Vec<Raft> {
     let mut cluster = VirtualCluster::default();
     for line in super::Story::read(story).lines {
@@ -97,8 +100,8 @@ pub fn nodes_after_story(story: &str) -> Vec<Raft> {
     cluster.nodes.into_values().filter_map(|node| node.raft).collect()
 }
 
-/// The search has nodes of its own (`cluster_state`), which must do what those of a story do. And it looks for broken
-/// promises itself (`history`): it must miss none that the judge finds.
+/// Applies the same random moves to the search's model, `ClusterState`, and to the `VirtualCluster` that plays stories.
+/// Their states must stay equal, and `History` must find every violation that the story checker, `judge`, finds.
 #[test]
 fn search_model_matches_virtual_cluster() {
     let (mut violation_count, properties) = (0, [Property::ElectionSafety, Property::LeaderCompleteness]);
@@ -120,9 +123,10 @@ fn search_model_matches_virtual_cluster() {
                 let is_same_message = |other: &Arc<Envelope>| {
                     (other.link, other.hello, &other.message) == (sent.link, sent.hello, &message)
                 };
-                let index = state.in_flight.iter().position(is_same_message).expect("both have sent it");
+                let index = state.in_flight.iter().position(is_same_message).expect("the model sent the message too");
                 state.apply(Move::Deliver(index));
-                let index = state.in_flight.iter().position(is_same_message).expect("it may arrive again");
+                // The model keeps a delivered message, but the virtual cluster does not.
+                let index = state.in_flight.iter().position(is_same_message).expect("the model keeps the message");
                 state.in_flight.remove(index);
                 cluster.deliver(sent).unwrap();
             } else if cluster.raft(id).is_none() {
@@ -143,12 +147,13 @@ fn search_model_matches_virtual_cluster() {
             );
             search_violations.extend(history.observe(&state));
             for property in properties {
-                // After a contradiction the judge knows less than there is: so it may miss one, but never sees more.
+                // The checker has incomplete information after contradictory log lines, so it may find fewer violations
+                // than `History`, but never more.
                 let violation = judge::first_violation(property, events.iter().enumerate());
                 assert!(violation.is_none() || search_violations.contains(&property), "{property}: {violation:?}");
                 violation_count += usize::from(violation.is_some());
             }
         }
     }
-    assert!(violation_count > 10, "the judge has found {violation_count} broken promises");
+    assert!(violation_count > 10, "the checker found only {violation_count} violations");
 }

@@ -1,4 +1,5 @@
-//! How a transcript shows a cluster, in words.
+//! Formats the output of a transcript, which is a test script for a simulated cluster: log lines, replies to clients,
+//! and the state of the nodes.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use crate::play::clients::format_list;
 use crate::play::state::{Envelope, TraceItem, VirtualCluster};
 use crate::types::{Entry, EntryId, LOG_KEY, NodeId, Record, Role};
 
-/// Of more than 20 lines in a row with the same node, term, role and topic, a transcript has the first and the last.
+/// Keeps only the first and the last of more than 20 consecutive lines with the same node, term, role and topic.
 fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
     let runs = lines.chunk_by(|line, next| line.split_whitespace().take(4).eq(next.split_whitespace().take(4)));
     runs.flat_map(|run| match run {
@@ -22,7 +23,7 @@ fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
 }
 
 impl Interpreter {
-    /// Does something to the cluster, and shows what comes of it.
+    /// Runs `action` on the cluster, and adds the resulting log lines, replies and blocked disk writes to the output.
     pub fn run_and_show(
         &mut self,
         indent: &str,
@@ -59,12 +60,13 @@ impl Interpreter {
         Ok(())
     }
 
-    /// The nodes that wait for their disks, and how many inputs wait for them.
+    /// Returns each node that has a pending sync, with the number of its queued inputs.
     fn nodes_waiting_for_disk(&self) -> Vec<(NodeId, usize)> {
         let nodes = self.cluster.nodes.iter().filter(|(_, node)| node.pending_sync.is_some());
         nodes.map(|(id, node)| (*id, node.inbox.len())).collect()
     }
 
+    /// Records the event. Panics if it violates a safety property.
     fn record_event(&mut self, event: &Event) {
         if let Some(violation) = self.checker.observe(&Arc::new(event.clone())).first() {
             panic!("{violation}\n  {event}");
@@ -72,7 +74,7 @@ impl Interpreter {
         self.logged_events.push(event.clone());
     }
 
-    /// The events that were not shown yet, each as it is shown.
+    /// Removes and returns the events that have not been shown yet, each with its formatted line.
     pub fn take_events(&mut self) -> Vec<(Event, String)> {
         let mut events = Vec::new();
         for item in std::mem::take(&mut self.cluster.trace) {
@@ -111,7 +113,7 @@ impl Interpreter {
         self.output.push(format!("{id}: {parts} ({summary})"));
     }
 
-    /// Term and vote on the disk.
+    /// Shows the term, the vote and the log range that are synced to disk.
     pub fn show_disk(&mut self, id: NodeId) {
         let synced = &self.cluster.node(id).synced;
         let voted_for = synced.voted_for.map_or("nobody".to_string(), |node| node.to_string());
@@ -124,7 +126,6 @@ impl Interpreter {
         self.output.push(line);
     }
 
-    /// The text of the node's snapshot.
     pub fn show_snapshot(&mut self, id: NodeId) {
         match &self.cluster.node(id).snapshot {
             None => self.output.push(format!("{id} has no snapshot")),
@@ -142,13 +143,13 @@ impl Interpreter {
         self.output.push(format!("{} under way, {} KiB", messages.len(), bytes / 1024));
     }
 
-    /// The strings of the lab's log.
+    /// Shows the appended strings, which the state machine stores under `LOG_KEY`.
     pub fn show_list(&mut self, id: NodeId) {
         let list = format_list(&self.cluster.node(id).store, LOG_KEY);
         self.output.push(format!("{id} lists: {list}"));
     }
 
-    /// The other keys.
+    /// Shows all other keys and their lists.
     pub fn show_keys(&mut self, id: NodeId) {
         let store = &self.cluster.node(id).store;
         let keys: Vec<String> =
@@ -158,7 +159,8 @@ impl Interpreter {
     }
 }
 
-/// TIME NODE TERM ROLE TOPIC text: the first goes, the next four lose their padding.
+/// Converts a log line of the form `TIME NODE TERM ROLE TOPIC text`: removes the time, and the padding of the next four
+/// columns.
 fn strip_time_and_padding(line: &str) -> String {
     let (mut words, mut rest) = (Vec::new(), line);
     for _ in 0..5 {
@@ -184,7 +186,7 @@ fn format_record(record: &Record) -> String {
     }
 }
 
-/// All entries, or for long logs the beginning and the end of each term.
+/// Formats every entry of a short log, or the range of entry ids in each term of a long log.
 fn format_entries(entries: &[Entry]) -> Vec<String> {
     if entries.len() <= 12 {
         return entries.iter().map(format_entry).collect();

@@ -1,4 +1,5 @@
-//! Random stories, as strangers write them: no command panics, and the nodes stay right whatever is done to them.
+//! Fuzzes `client play` with random stories, which are scripts of commands such as `crash 1`. No command may panic, and
+//! no story may violate a safety property of Raft.
 
 use std::collections::BTreeMap;
 use std::iter::once;
@@ -9,11 +10,11 @@ use crate::play::{self, COMMANDS, Instruction, Members, story};
 use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, judge};
 
-/// What may replace a word. The first one leaves it out.
+/// Space-separated edge-case words to insert into commands. The leading space makes the first word empty.
 const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \"\\q\" \
                        1ms 3600s 3601s bug=0 ü🦀\u{202e}";
 
-/// A command that fits a cluster of three, or nearly does.
+/// Returns a command for a three-node cluster. Most commands are valid, but one in 30 gets an extra word.
 fn random_command(rng: &mut Random) -> String {
     let mut random_node = || 1 + rng.below(3);
     let (a, b) = (random_node(), random_node());
@@ -46,7 +47,7 @@ fn random_command(rng: &mut Random) -> String {
 fn random_stories_do_not_panic_or_violate_safety() {
     let (mut rejected, mut elections) = (0, 0);
     for seed in 0..case_count(100) {
-        // It is shown if this test fails.
+        // Identifies the seed if the test fails.
         println!("seed {seed}");
         let mut rng = Random::from_seed(seed);
         let first_line = ["lab 3", "lab 3 pre-vote=off", "lab 5", "lab 1"][rng.below(4) as usize].to_string();
@@ -54,7 +55,7 @@ fn random_stories_do_not_panic_or_violate_safety() {
         let text = lines.join("\n");
         let story_error = story(&text).wrong;
 
-        // A story ends at its first wrong line. Here the others are played, too.
+        // `story` stops at the first invalid line. This second run continues after errors.
         let mut cluster = VirtualCluster::default();
         let mut strings = Vec::new();
         let mut play = |line: &String| {
@@ -74,9 +75,12 @@ fn random_stories_do_not_panic_or_violate_safety() {
         let mut reader = LogReader::new();
         reader.read("story", log.as_bytes()).expect("the log can be read");
         for (property, verdict) in &judge(&reader.finish()).verdicts {
-            assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is broken by\n{text}\n{log}");
+            assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is violated by\n{text}\n{log}");
         }
         elections += log.matches("candidate -> leader").count();
     }
-    assert!(rejected > 100 && elections > 50, "{rejected} commands refused, {elections} elections");
+    assert!(
+        rejected > 100 && elections > 50,
+        "too little coverage: {rejected} rejected commands, {elections} elections"
+    );
 }

@@ -1,4 +1,5 @@
-//! Reads a transcript, runs its commands, and compares or rewrites their output.
+//! Runs a transcript, which is a text file of commands (`> timeout 1`) and their expected output, and compares or
+//! rewrites that output.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +7,7 @@ use std::path::Path;
 use super::commands::Interpreter;
 use crate::event::Event;
 
-/// A line of a file: a comment or an empty line, or a command with its expected output.
+/// A part of a transcript: a comment or an empty line, or a command with its expected output.
 enum Part {
     Text(String),
     Command { line: String, line_number: usize, expected: Vec<String> },
@@ -21,14 +22,14 @@ fn parse(text: &str) -> Vec<Part> {
                 parts.push(Part::Command { line: line[2..].to_string(), line_number: index + 1, expected: Vec::new() });
             }
             (line, Some(Part::Command { expected, .. })) => expected.push(line.to_string()),
-            (line, _) => panic!("line {}: neither a comment nor a command nor under one: {line}", index + 1),
+            (line, _) => panic!("line {}: expected a comment, a command or a command's output: {line}", index + 1),
         }
     }
     parts
 }
 
-/// Runs the file, and says what is not as it stands there; with `UPDATE_TRANSCRIPTS=1` rewrites the output of its
-/// commands.
+/// Runs the transcript. Returns a diff of the expected and the actual output, or an empty string if they match. With
+/// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead.
 pub fn check(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let mut interpreter = Interpreter::default();
@@ -53,12 +54,12 @@ pub fn check(path: &Path) -> String {
         fs::write(path, actual_text.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     } else if actual_text != expected_text {
         let difference = format_diff(&expected_text, &actual_text);
-        return format!("\n{} shows something else now (- expected, + shown):\n\n{difference}", path.display());
+        return format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display());
     }
     String::new()
 }
 
-/// The nodes' events while these commands ran.
+/// Runs the commands, one per line, and returns the events that the nodes logged.
 pub fn run_story(commands: &str) -> Vec<Event> {
     let mut interpreter = Interpreter::default();
     for line in commands.lines().map(str::trim) {
@@ -67,7 +68,7 @@ pub fn run_story(commands: &str) -> Vec<Event> {
     interpreter.logged_events
 }
 
-/// The changed lines, with their command and a few lines around.
+/// Formats the changed lines. The context starts at the preceding command, and ends three lines after the change.
 fn format_diff(old: &[String], new: &[String]) -> String {
     let common_prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let rest = (&old[common_prefix..], &new[common_prefix..]);
