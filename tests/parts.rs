@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// A copy of the project, built without the default features.
-struct Build(PathBuf);
+struct ProjectCopy(PathBuf);
 
-impl Build {
+impl ProjectCopy {
     /// Copies the project without `deleted_dirs`. Asserts that the programs and tests compile without warnings when
     /// only `features` are enabled.
-    fn new(name: &str, features: &str, deleted_dirs: &[&str]) -> Build {
+    fn new(name: &str, features: &str, deleted_dirs: &[&str]) -> ProjectCopy {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
@@ -28,7 +28,7 @@ impl Build {
             let output = cargo.env("CARGO_TARGET_DIR", root.join("target")).current_dir(&root).output().unwrap();
             assert!(output.status.success(), "cargo {command}:\n{}", String::from_utf8_lossy(&output.stderr));
         }
-        Build(root)
+        ProjectCopy(root)
     }
 
     fn run(&self, program: &str, arguments: &str) -> Output {
@@ -51,14 +51,14 @@ fn copy_recursively(from: &Path, to: &Path) {
 #[test]
 #[ignore = "long"]
 fn node_builds_without_client() {
-    let output = Build::new("node", "", &["client", "src/tools"]).run("node", "--version");
+    let output = ProjectCopy::new("node", "", &["client", "src/tools"]).run("node", "--version");
     assert!(output.status.success() && output.stdout.starts_with(b"node (raft-lab)"), "{output:?}");
 }
 
 #[test]
 #[ignore = "long"]
 fn client_builds_without_exam() {
-    let build = Build::new("client", "client", &["client/exam"]);
+    let build = ProjectCopy::new("client", "client", &["client/exam"]);
     let output = build.run("client", "scenario typical-run");
     assert!(output.status.success(), "{output:?}");
     for arguments in ["exam node.py", "play node.py", "cluster node.py", "play --check links.txt"] {

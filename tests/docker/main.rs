@@ -44,7 +44,7 @@ fn assignment_runs_work_with_real_timers() {
     start.arg("-d");
     let lab = Lab::start(start);
     assert_eq!(lab.wait_for_demo_exit(), "0");
-    typical_run(&lab);
+    check_typical_run(&lab);
     for container in ["node_1", "lab", "web"] {
         let logging = docker(&["inspect", "-f", "{{.HostConfig.LogConfig}}", container]);
         assert_eq!(logging, "{json-file map[max-file:4 max-size:50m]}\n", "{container}");
@@ -58,15 +58,15 @@ fn assignment_runs_work_with_real_timers() {
         text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
     };
     wait_for("`up` shows the demo", || (count_lines(&["client", "exited"]) > 0).then_some(()));
-    for run in [dead_leader, dead_leader, dead_follower] {
+    for run in [check_dead_leader, check_dead_leader, check_dead_follower] {
         run(&lab);
         let leader = lab.wait_until_settled(&NODES);
         let heartbeat = format!("received from leader {}", leader.node);
         for node in other_nodes(&leader.node) {
             let heartbeat_parts = [&*format!(" {node} t{} ", leader.term), &heartbeat];
-            let before = count_lines(&heartbeat_parts);
+            let old_count = count_lines(&heartbeat_parts);
             wait_for(&format!("`up` shows a new heartbeat at {node}"), || {
-                (count_lines(&heartbeat_parts) > before).then_some(())
+                (count_lines(&heartbeat_parts) > old_count).then_some(())
             });
         }
     }
@@ -238,7 +238,7 @@ fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     );
 }
 
-fn typical_run(lab: &Lab) {
+fn check_typical_run(lab: &Lab) {
     let demo = docker(&["logs", "client"]);
     assert!(demo.contains("is the leader of term") && demo.contains("\"SET 5\""), "{demo}");
     let first_reply = demo.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
@@ -271,30 +271,37 @@ fn up_wait_returns_when_all_nodes_respond(lab: &Lab) {
     }
 }
 
-fn dead_leader(lab: &Lab) {
-    let old = lab.wait_until_settled(&NODES);
-    lab.stop(&old.node);
-    let rest = other_nodes(&old.node);
+fn check_dead_leader(lab: &Lab) {
+    let old_leader = lab.wait_until_settled(&NODES);
+    lab.stop(&old_leader.node);
+    let running_nodes = other_nodes(&old_leader.node);
     // The stopped container's name no longer resolves, which the client and the other nodes must tolerate.
-    let text = format!("after term {}", old.term);
+    let text = format!("after term {}", old_leader.term);
     let reply = lab.client(&["append", &text]);
     assert!(reply.starts_with("ok "), "{reply}");
-    let new = lab.wait_until_settled(&rest);
-    assert!(new.node != old.node && new.term != old.term, "{old:?} then {new:?}");
-    docker(&["container", "start", &old.node]);
+    let new_leader = lab.wait_until_settled(&running_nodes);
+    assert!(
+        new_leader.node != old_leader.node && new_leader.term != old_leader.term,
+        "{old_leader:?} then {new_leader:?}"
+    );
+    docker(&["container", "start", &old_leader.node]);
     lab.assert_replicated(&NODES, &["SET 5", &text]);
-    assert_eq!(lab.wait_until_settled(&NODES).node, new.node, "the old leader must rejoin as a follower");
+    assert_eq!(lab.wait_until_settled(&NODES).node, new_leader.node, "the old leader must rejoin as a follower");
 }
 
-fn dead_follower(lab: &Lab) {
+fn check_dead_follower(lab: &Lab) {
     let leader = lab.wait_until_settled(&NODES);
     let follower = other_nodes(&leader.node)[0];
     lab.stop(follower);
     assert!(lab.client(&["append", "without it"]).starts_with("ok "));
     docker(&["container", "start", follower]);
     lab.assert_replicated(&NODES, &["without it"]);
-    let after = lab.wait_until_settled(&NODES);
-    assert_eq!((&after.node, &after.term), (&leader.node, &leader.term), "neither leader nor term may change");
+    let leader_after = lab.wait_until_settled(&NODES);
+    assert_eq!(
+        (&leader_after.node, &leader_after.term),
+        (&leader.node, &leader.term),
+        "neither leader nor term may change"
+    );
 }
 
 fn cluster_recovers_when_node_addresses_change(lab: &Lab) {
@@ -326,16 +333,17 @@ fn down_keeps_log_unless_volumes_are_removed(lab: &Lab) {
 }
 
 fn cluster_tolerates_two_of_five_stopped(lab: &Lab) {
-    let old = lab.wait_until_settled(&FIVE_NODES);
-    let follower = FIVE_NODES.into_iter().find(|node| *node != old.node).unwrap_or_default();
-    lab.stop(&old.node);
+    let old_leader = lab.wait_until_settled(&FIVE_NODES);
+    let follower = FIVE_NODES.into_iter().find(|node| *node != old_leader.node).unwrap_or_default();
+    lab.stop(&old_leader.node);
     lab.stop(follower);
-    let rest: Vec<&str> = FIVE_NODES.into_iter().filter(|node| ![old.node.as_str(), follower].contains(node)).collect();
+    let running_nodes: Vec<&str> =
+        FIVE_NODES.into_iter().filter(|node| ![old_leader.node.as_str(), follower].contains(node)).collect();
     // Three of five are a majority.
     let put = lab.client(&["put", "a", "cat", "dog"]);
     assert!(put.starts_with("ok ") && put.ends_with(" put \"a\" \"cat\" \"dog\"\n"), "{put}");
-    assert_eq!(docker(&["exec", rest[0], "client", "get", "a"]), "\"cat\"\n\"dog\"\n");
-    docker(&["container", "start", &old.node, follower]);
+    assert_eq!(docker(&["exec", running_nodes[0], "client", "get", "a"]), "\"cat\"\n\"dog\"\n");
+    docker(&["container", "start", &old_leader.node, follower]);
     lab.assert_replicated(&FIVE_NODES, &["SET 5"]);
     assert_eq!(docker(&["exec", follower, "client", "get", "a", "--node", &follower[5..]]), "\"cat\"\n\"dog\"\n");
     wait_for("all are connected", || {
@@ -423,16 +431,17 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
 fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
     let leader = lab.wait_until_settled(&FIVE_NODES).node;
     let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
-    let (old, other) = (number(&leader), number(&leader) % 5 + 1);
-    let rest: Vec<u16> = (1..=5).filter(|node| ![old, other].contains(node)).collect();
-    let groups = [format!("{old},{other}"), format!("{},{},{}", rest[0], rest[1], rest[2])];
+    let (old_leader, other) = (number(&leader), number(&leader) % 5 + 1);
+    let running_nodes: Vec<u16> = (1..=5).filter(|node| ![old_leader, other].contains(node)).collect();
+    let groups =
+        [format!("{old_leader},{other}"), format!("{},{},{}", running_nodes[0], running_nodes[1], running_nodes[2])];
     lab.client(&["partition", &groups[0], &groups[1]]);
     let put = |node: u16, query: &str, value: &str| {
         let body = format!("{{\"type\": \"PUT\", \"value\": [\"{value}\"]}}");
         let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n", body.len());
         http(HTTP_BASE_PORT + node - 1, &format!("POST /keys/a{query}"), &headers, &body)
     };
-    let (code, body) = put(old, "?only=node", "minority");
+    let (code, body) = put(old_leader, "?only=node", "minority");
     assert!(code == "503" && body.contains("no other node was tried"), "{code} {body}");
     let (code, body) = put(other, "?only=node", "minority");
     assert!(code == "503", "{code} {body}");

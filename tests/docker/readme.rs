@@ -28,7 +28,7 @@ pub fn compose(part: &str) -> Command {
     compose
 }
 
-fn run(part: &str) -> String {
+fn run_command(part: &str) -> String {
     run_ok(Command::new("sh").args(["-c", command(part)]))
 }
 
@@ -43,13 +43,13 @@ fn first_screen_has_the_basic_commands() {
 pub fn first_steps_work_without_pre_vote(lab: &Lab) {
     let mut up = compose("PRE_VOTE=off");
     run_ok(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
-    assert!(run("client append").starts_with("ok "));
+    assert!(run_command("client append").starts_with("ok "));
     lab.wait_until_settled(&NODES);
-    run("container stop");
-    run("container start");
-    assert!(run("client log").contains(" \"hello\"\n"));
+    run_command("container stop");
+    run_command("container start");
+    assert!(run_command("client log").contains(" \"hello\"\n"));
     lab.wait_until_settled(&NODES);
-    assert!(run("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
+    assert!(run_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     if !is_compose_1() {
         wait_for("the `lab` container relays the restarted node's output", || {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())

@@ -63,15 +63,19 @@ fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
         if !is_selected(&name, min_moves) {
             continue;
         }
-        let shorter = search(&text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
-        assert_eq!((shorter.depth, &shorter.story), (min_moves - 1, &None), "{name} has a shorter solution");
+        let shorter_search = search(&text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
+        assert_eq!(
+            (shorter_search.depth, &shorter_search.story),
+            (min_moves - 1, &None),
+            "{name} has a shorter solution"
+        );
         // Any solution of this length is enough, and tight bounds find one quickly.
         let tight_bounds = |crashes| Bounds { moves: min_moves, crashes, appends: 0, reads: 0, ..Bounds::default() };
         let solution = [0, 1].into_iter().find_map(|crashes| search(&text, tight_bounds(crashes)).unwrap().story);
         let story = solution.unwrap_or_else(|| panic!("{name} cannot be solved in {min_moves} moves")).join("\n");
         let score = super::story(&format!("{text}{story}")).score.unwrap();
         assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
-        println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter.states);
+        println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter_search.states);
         checked += 1;
     }
     assert!(checked > 0, "no level was selected");
@@ -116,19 +120,19 @@ fn search_model_matches_virtual_cluster() {
         let (mut events, mut search_violations) = (Vec::new(), BTreeSet::new());
         for _ in 0..60 {
             let id = NodeId(1 + rng.below(3));
-            let delivers = !cluster.in_flight.is_empty() && rng.below(3) > 0;
-            if delivers {
-                let sent = cluster.in_flight.remove(rng.below(cluster.in_flight.len() as u64) as usize);
-                let message = peer::decode(&sent.line).unwrap();
+            let should_deliver = !cluster.in_flight.is_empty() && rng.below(3) > 0;
+            if should_deliver {
+                let envelope = cluster.in_flight.remove(rng.below(cluster.in_flight.len() as u64) as usize);
+                let message = peer::decode(&envelope.line).unwrap();
                 let is_same_message = |other: &Arc<Envelope>| {
-                    (other.link, other.hello, &other.message) == (sent.link, sent.hello, &message)
+                    (other.link, other.hello, &other.message) == (envelope.link, envelope.hello, &message)
                 };
                 let index = state.in_flight.iter().position(is_same_message).expect("the model sent the message too");
                 state.apply(Move::Deliver(index));
                 // The model keeps a delivered message, but the virtual cluster does not.
                 let index = state.in_flight.iter().position(is_same_message).expect("the model keeps the message");
                 state.in_flight.remove(index);
-                cluster.deliver(sent).unwrap();
+                cluster.deliver(envelope).unwrap();
             } else if cluster.raft(id).is_none() {
                 state.apply(Move::Restart(id));
                 cluster.restart(id).unwrap();

@@ -11,8 +11,8 @@ use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, judge};
 
 /// Space-separated edge-case words to insert into commands. The leading space makes the first word empty.
-const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \"\\q\" \
-                       1ms 3600s 3601s bug=0 ü🦀\u{202e}";
+const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
+                         \"\\q\" 1ms 3600s 3601s bug=0 ü🦀\u{202e}";
 
 /// Returns a command for a three-node cluster. Most commands are valid, but one in 30 gets an extra word.
 fn random_command(rng: &mut Random) -> String {
