@@ -6,7 +6,7 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 
 use super::*;
 
-/// The second example status in task 2 of the assignment: the leader after a put and an append, with a snapshot up to
+/// The second status in task 2 of the course's report: the leader after a put and an append, with a snapshot up to
 /// index 4.
 const LEADER: &str = "status node=node_2 role=leader term=1 leader=node_2 last=6@1 commit=6 applied=6 leader-commit=6 \
     snapshot=4@1 log-len=2 log-bytes=200 snapshot-bytes=300 keys=1 peers=node_1:up,node_3:down \

@@ -314,7 +314,7 @@ fn cluster_recovers_when_node_addresses_change(lab: &Lab) {
         String::from_utf8_lossy(&minority_write.stderr).contains("; node_1 and node_2 are unreachable"),
         "{minority_write:?}"
     );
-    // Starting the containers in reverse order makes Docker assign them different addresses.
+    // Starting the containers in reverse order lets Docker swap their IP addresses.
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(lab.client(&["append", "together"]).starts_with("ok "));
@@ -346,7 +346,7 @@ fn cluster_tolerates_two_of_five_stopped(lab: &Lab) {
     docker(&["container", "start", &old_leader.node, follower]);
     lab.assert_replicated(&FIVE_NODES, &["SET 5"]);
     assert_eq!(docker(&["exec", follower, "client", "get", "a", "--node", &follower[5..]]), "\"cat\"\n\"dog\"\n");
-    wait_for("all are connected", || {
+    wait_for("all nodes are connected", || {
         let table = docker(&["exec", "node_5", "client", "status"]);
         (table.matches(" 4 of 4").count() == 5).then_some(())
     });
@@ -409,7 +409,7 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
     assert!(demo_output.contains("already has the sample strings"), "{demo_output}");
     assert_eq!(lab.log("node_1"), log_before);
     // The log output is coloured even without a terminal.
-    assert!(docker(&["logs", "node_1"]).contains("\x1b["), "no colours");
+    assert!(docker(&["logs", "node_1"]).contains("\x1b["), "the log output has no colour codes");
     // The web service is reachable from another container on the Compose network.
     let request =
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
@@ -495,7 +495,7 @@ fn node_with_wiped_volume_can_be_readmitted(lab: &Lab) {
     lab.assert_replicated(&NODES, &["SET 5"]);
 }
 
-/// The test cluster has short timers, so they are passed to the README's `client scenario` command as flags.
+/// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers.
 fn readme_four_runs_command_passes(_: &Lab) {
     run_ok(&mut compose(&["up", "-d", "lab"]));
     let command = readme::command("four-runs");

@@ -219,7 +219,8 @@ impl ClusterState {
         self.in_flight = kept;
     }
 
-    /// Returns true if the message's heartbeat round is later than the round of the follower's last acknowledgement.
+    /// Returns true if the message's round is later than the round of the follower's last acknowledgement. A round is a
+    /// counter that each AppendEntries carries and each reply echoes.
     fn has_new_round(&self, Envelope { link, message, .. }: &Envelope) -> bool {
         let (leader, peer, round) = match message.body {
             Body::AppendEntries { round, .. } => (link.0, link.1, round),

@@ -61,9 +61,10 @@ impl History {
         violations
     }
 
-    /// Hashes the parts of the history that can still cause a violation. The leaders' logs are left out: if an old
-    /// leader commits an entry after a new leader's election, the same moves in another order commit it before that
-    /// election.
+    /// Hashes the parts of the history that can still cause a violation.
+    ///
+    /// The leaders' logs can be left out. They matter only if an old leader commits an entry after a new leader's
+    /// election, and the search also explores the order in which the commit comes first.
     pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
         let mut hasher = StateHasher::new();
         // No further leader can be elected in a term that all nodes have left.

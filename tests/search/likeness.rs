@@ -46,8 +46,8 @@ impl Raft {
         self.links.get(&peer) == Some(&PeerState::Connected)
     }
 
-    /// Returns true if this node is the leader of `term`, and `round` (a heartbeat round number) is later than the
-    /// round in which the peer last acknowledged a new entry.
+    /// Returns true if this node is the leader of `term`, and `round` is later than the round in which the peer last
+    /// acknowledged a new entry. A round is a counter that each AppendEntries carries and each reply echoes.
     ///
     /// The hash uses this result instead of the round number. Apart from reads, rounds are used only in this
     /// comparison, and the next acknowledgement makes it false for all existing rounds.

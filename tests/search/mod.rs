@@ -86,8 +86,8 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
 }
 
-/// To print the solution of one level: `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored
-/// --nocapture`.
+/// To print the solution of one level, run
+/// `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
