@@ -66,6 +66,12 @@ mod tests {
         let pool = Pool::default();
         (0..=MAX_IDLE).for_each(|item| pool.put(item));
         assert_eq!(*pool.0.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
+    }
+
+    #[test]
+    fn take_returns_most_recently_used_match() {
+        let pool = Pool::default();
+        (0..=MAX_IDLE).for_each(|item| pool.put(item));
         assert_eq!(pool.take(|item| *item < 5), Some(4));
     }
 }

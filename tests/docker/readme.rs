@@ -36,6 +36,10 @@ fn run_command(part: &str) -> String {
 fn first_screen_has_the_basic_commands() {
     let basic = ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
     assert_eq!(Vec::from_iter(commands(FIRST_SCREEN_LINES)), basic.map(command));
+}
+
+#[test]
+fn first_screen_fits_in_80_columns() {
     assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
 }
 
