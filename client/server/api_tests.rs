@@ -45,7 +45,8 @@ fn paths_are_routed_or_rejected() {
 fn mutated_requests_never_panic() {
     let templates = [
         "GET /keys/a%2Fb?consistency=local HTTP/1.1\r\nHost: [::1]:8080\r\n\r\n",
-        "HEAD http://localhost:1/admin/status/explain HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost:1\r\n\r\n",
+        "HEAD http://localhost:1/admin/status/explain HTTP/1.1\r\nHost: localhost\r\n\
+         Origin: http://localhost:1\r\n\r\n",
         "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n{",
     ];
     let (api, mut rng) = (api(), Random::from_seed(9110));

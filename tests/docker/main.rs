@@ -431,10 +431,9 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
 fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
     let leader = lab.wait_until_settled(&FIVE_NODES).node;
     let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
-    let (old_leader, other) = (number(&leader), number(&leader) % 5 + 1);
-    let running_nodes: Vec<u16> = (1..=5).filter(|node| ![old_leader, other].contains(node)).collect();
-    let groups =
-        [format!("{old_leader},{other}"), format!("{},{},{}", running_nodes[0], running_nodes[1], running_nodes[2])];
+    let (old_leader, follower) = (number(&leader), number(&leader) % 5 + 1);
+    let majority: Vec<u16> = (1..=5).filter(|node| ![old_leader, follower].contains(node)).collect();
+    let groups = [format!("{old_leader},{follower}"), format!("{},{},{}", majority[0], majority[1], majority[2])];
     lab.client(&["partition", &groups[0], &groups[1]]);
     let put = |node: u16, query: &str, value: &str| {
         let body = format!("{{\"type\": \"PUT\", \"value\": [\"{value}\"]}}");
@@ -443,9 +442,13 @@ fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
     };
     let (code, body) = put(old_leader, "?only=node", "minority");
     assert!(code == "503" && body.contains("no other node was tried"), "{code} {body}");
-    let (code, body) = put(other, "?only=node", "minority");
+    let (code, body) = put(follower, "?only=node", "minority");
     assert!(code == "503", "{code} {body}");
-    assert_eq!(put(other, "", "majority").0, "204", "without ?only=node, the write must reach the majority's leader");
+    assert_eq!(
+        put(follower, "", "majority").0,
+        "204",
+        "without ?only=node, the write must reach the majority's leader"
+    );
     lab.client(&["heal"]);
     lab.wait_until_settled(&FIVE_NODES);
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 5 {
