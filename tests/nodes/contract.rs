@@ -17,33 +17,33 @@ mod versions;
 const NODE_VERSION: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
 
 /// Does the text have this form? `#` is a number, `*` anything up to the next space. More words may follow.
-fn has_form(text: &str, form: &str) -> bool {
-    let Some(first) = form.chars().next() else { return text.is_empty() || text.starts_with(' ') };
-    let after = match first {
+fn matches_pattern(text: &str, pattern: &str) -> bool {
+    let Some(first) = pattern.chars().next() else { return text.is_empty() || text.starts_with(' ') };
+    let rest = match first {
         '#' => Some(text.trim_start_matches(|c: char| c.is_ascii_digit())),
         '*' => Some(text.trim_start_matches(|c: char| c != ' ')),
-        _ => return text.strip_prefix(first).is_some_and(|text| has_form(text, &form[first.len_utf8()..])),
+        _ => return text.strip_prefix(first).is_some_and(|text| matches_pattern(text, &pattern[first.len_utf8()..])),
     };
-    after.is_some_and(|after| after.len() < text.len() && has_form(after, &form[1..]))
+    rest.is_some_and(|rest| rest.len() < text.len() && matches_pattern(rest, &pattern[1..]))
 }
 
 #[track_caller]
-fn assert_form(text: &str, form: &str) {
-    assert!(has_form(text, form), "expected {form}\ngot      {text}");
+fn assert_pattern(text: &str, pattern: &str) {
+    assert!(matches_pattern(text, pattern), "expected {pattern}\ngot      {text}");
 }
 
 /// All these names are members of the JSON text.
 #[track_caller]
-fn assert_members(json: &str, names: &str) {
+fn assert_json_members(json: &str, names: &str) {
     for name in names.split_whitespace() {
         assert!(json.contains(&format!("\"{name}\":")), "no {name} in {json}");
     }
 }
 
 #[test]
-fn a_form_is_read_from_the_left() {
-    assert!(has_form("ok 12@3 more", "ok #@#") && has_form("a b=never c", "a b=*"));
-    for (text, form) in [("ok 12@3x", "ok #@#"), ("ok @3", "ok #@#"), ("b ok 1@1", "ok #@#"), ("a b=", "a b=*")] {
-        assert!(!has_form(text, form), "{text}");
+fn pattern_matches_leading_words_of_text() {
+    assert!(matches_pattern("ok 12@3 more", "ok #@#") && matches_pattern("a b=never c", "a b=*"));
+    for (text, pattern) in [("ok 12@3x", "ok #@#"), ("ok @3", "ok #@#"), ("b ok 1@1", "ok #@#"), ("a b=", "a b=*")] {
+        assert!(!matches_pattern(text, pattern), "{text}");
     }
 }

@@ -12,50 +12,50 @@ use crate::common::{TempDir, clean_command, free_port, free_ports, program, temp
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, installed::require};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running `client cluster`.
-struct Running {
+struct ClusterProcess {
     child: Child,
-    orders: Option<ChildStdin>,
+    stdin: Option<ChildStdin>,
     lines: Receiver<String>,
     /// All lines so far.
     printed: Vec<String>,
-    places: String,
-    data: TempDir,
+    addresses: String,
+    data_dir: TempDir,
 }
 
-fn client(arguments: &[&str]) -> Command {
+fn client_command(arguments: &[&str]) -> Command {
     let mut command = clean_command(program("client"));
     command.args(arguments).stdin(Stdio::null());
     command
 }
 
-impl Running {
-    fn start(size: u16) -> Running {
-        Running::start_as(client(&[]), size)
+impl ClusterProcess {
+    fn start(size: u16) -> ClusterProcess {
+        ClusterProcess::start_with(client_command(&[]), size)
     }
 
     /// The same with this program.
-    fn start_as(mut command: Command, size: u16) -> Running {
-        let base = free_ports(usize::from(size));
-        let data = TempDir::new();
-        let (ports, size_given) = (base.to_string(), size.to_string());
-        command.args(["cluster", &size_given, "--base-port", &ports, "--election-timeout-ms", "300-600"]);
-        command.args(["--heartbeat-interval-ms=100", "--data-dir"]).arg(data.path());
+    fn start_with(mut command: Command, size: u16) -> ClusterProcess {
+        let base_port = free_ports(usize::from(size));
+        let data_dir = TempDir::new();
+        let (port_argument, size_argument) = (base_port.to_string(), size.to_string());
+        command.args(["cluster", &size_argument, "--base-port", &port_argument, "--election-timeout-ms", "300-600"]);
+        command.args(["--heartbeat-interval-ms=100", "--data-dir"]).arg(data_dir.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (sender, lines) = channel();
         thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        let places: Vec<_> = (base..base + size).map(|port| format!("127.0.0.1:{port}")).collect();
-        let orders = child.stdin.take();
-        Running { child, orders, lines, printed: Vec::new(), places: places.join(","), data }
+        let addresses: Vec<_> = (base_port..base_port + size).map(|port| format!("127.0.0.1:{port}")).collect();
+        let stdin = child.stdin.take();
+        ClusterProcess { child, stdin, lines, printed: Vec::new(), addresses: addresses.join(","), data_dir }
     }
 
     /// Waits for a line with all these parts.
-    fn wait_for(&mut self, parts: &[&str]) -> String {
-        let deadline = Instant::now() + LIMIT;
+    fn wait_for_line(&mut self, parts: &[&str]) -> String {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let Ok(line) = self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) else {
                 panic!("no line with {parts:?} in\n{}", self.printed.join("\n"));
@@ -67,38 +67,38 @@ impl Running {
         }
     }
 
-    fn order(&mut self, line: &str) {
-        let orders = self.orders.as_mut().unwrap();
-        orders.write_all(format!("{line}\n").as_bytes()).unwrap();
+    fn send_command(&mut self, line: &str) {
+        let stdin = self.stdin.as_mut().unwrap();
+        stdin.write_all(format!("{line}\n").as_bytes()).unwrap();
     }
 
-    fn ask(&self, arguments: &[&str]) -> Output {
-        client(arguments).env("CLUSTER", &self.places).output().unwrap()
+    fn run_client(&self, arguments: &[&str]) -> Output {
+        client_command(arguments).env("CLUSTER", &self.addresses).output().unwrap()
     }
 
     /// The processes of the nodes, from the greeting.
-    fn processes(&self) -> Vec<String> {
-        let greeting = self.printed.iter().filter(|line| line.contains(" runs at "));
-        greeting.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
+    fn node_pids(&self) -> Vec<String> {
+        let banner = self.printed.iter().filter(|line| line.contains(" runs at "));
+        banner.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
     }
 
     /// Waits until its `size` nodes have ended. The system then releases the locks on their directories.
-    fn wait_until_nodes_are_gone(&self, size: usize) {
-        let (processes, deadline) = (self.processes(), Instant::now() + LIMIT);
-        assert_eq!(processes.len(), size);
+    fn wait_for_nodes_to_exit(&self, size: usize) {
+        let (pids, deadline) = (self.node_pids(), Instant::now() + TIMEOUT);
+        assert_eq!(pids.len(), size);
         for node in 1..=size {
-            let lock = fs::File::open(self.data.path().join(format!("node_{node}/lock"))).unwrap();
+            let lock = fs::File::open(self.data_dir.path().join(format!("node_{node}/lock"))).unwrap();
             while lock.try_lock().is_err() {
                 assert!(Instant::now() < deadline, "node_{node} was left behind");
                 thread::sleep(Duration::from_millis(20));
             }
         }
         #[cfg(target_os = "linux")]
-        gone(&processes);
+        wait_for_pids_to_exit(&pids);
     }
 }
 
-impl Drop for Running {
+impl Drop for ClusterProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -107,205 +107,217 @@ impl Drop for Running {
 
 /// Waits until none of these processes is a running node.
 #[cfg(target_os = "linux")] // /proc
-fn gone(processes: &[String]) {
-    let deadline = Instant::now() + LIMIT;
-    for process in processes {
-        let command = format!("/proc/{process}/cmdline");
-        while fs::read_to_string(&command).is_ok_and(|command| command.contains("\0node\0--id=")) {
-            assert!(Instant::now() < deadline, "node process {process} was left behind");
+fn wait_for_pids_to_exit(pids: &[String]) {
+    let deadline = Instant::now() + TIMEOUT;
+    for pid in pids {
+        let path = format!("/proc/{pid}/cmdline");
+        while fs::read_to_string(&path).is_ok_and(|cmdline| cmdline.contains("\0node\0--id=")) {
+            assert!(Instant::now() < deadline, "node process {pid} was left behind");
             thread::sleep(Duration::from_millis(20));
         }
     }
 }
 
 #[test]
-fn a_cluster_without_docker() {
-    let mut cluster = Running::start(3);
-    let leader = cluster.wait_for(&["candidate -> leader"]);
+fn cluster_serves_clients_and_runs_console_commands() {
+    let mut cluster = ClusterProcess::start(3);
+    let leader = cluster.wait_for_line(&["candidate -> leader"]);
     let leader = leader["node_".len()..].split(' ').next().unwrap().to_string();
-    let hello = cluster.ask(&["append", "hello"]);
-    assert_eq!(hello.status.code(), Some(0), "{hello:?}");
-    assert!(String::from_utf8_lossy(&hello.stdout).ends_with(" \"hello\"\n"), "{hello:?}");
+    let first_append = cluster.run_client(&["append", "hello"]);
+    assert_eq!(first_append.status.code(), Some(0), "{first_append:?}");
+    assert!(String::from_utf8_lossy(&first_append.stdout).ends_with(" \"hello\"\n"), "{first_append:?}");
 
-    cluster.order(&format!("stop {leader}"));
-    let killed = if cfg!(windows) { "exit code: 1" } else { "signal: 9" };
-    cluster.wait_for(&["client", &format!("node_{leader} has exited ({killed}")]);
-    let during = cluster.ask(&["append", "during the outage"]);
-    assert_eq!(during.status.code(), Some(0), "{during:?}");
-    let status = cluster.ask(&["status"]);
+    cluster.send_command(&format!("stop {leader}"));
+    let exit_reason = if cfg!(windows) { "exit code: 1" } else { "signal: 9" };
+    cluster.wait_for_line(&["client", &format!("node_{leader} has exited ({exit_reason}")]);
+    let second_append = cluster.run_client(&["append", "during the outage"]);
+    assert_eq!(second_append.status.code(), Some(0), "{second_append:?}");
+    let status = cluster.run_client(&["status"]);
     assert!(String::from_utf8_lossy(&status.stdout).contains("connection refused"), "{status:?}");
 
-    cluster.order(&format!("start {leader}"));
-    cluster.wait_for(&[&format!("node_{leader}  |"), "COMMIT", "during the outage"]);
-    let all: Vec<_> = (1..=3).map(|n| cluster.ask(&["log", "--node", &n.to_string()]).stdout).collect();
-    assert!(String::from_utf8_lossy(&all[0]).lines().count() == 2 && all.iter().all(|one| *one == all[0]), "{all:?}");
+    cluster.send_command(&format!("start {leader}"));
+    cluster.wait_for_line(&[&format!("node_{leader}  |"), "COMMIT", "during the outage"]);
+    let logs: Vec<_> = (1..=3).map(|n| cluster.run_client(&["log", "--node", &n.to_string()]).stdout).collect();
+    assert!(
+        String::from_utf8_lossy(&logs[0]).lines().count() == 2 && logs.iter().all(|log| *log == logs[0]),
+        "{logs:?}"
+    );
 
     // Both at once, as a script would.
-    cluster.order("stop 1\nstart 1");
-    cluster.wait_for(&["client", "node_1 restarted"]);
-    cluster.wait_for(&["node_1  |", "START"]);
-    cluster.wait_for(&["node_1  |", "COMMIT", "during the outage"]);
+    cluster.send_command("stop 1\nstart 1");
+    cluster.wait_for_line(&["client", "node_1 restarted"]);
+    cluster.wait_for_line(&["node_1  |", "START"]);
+    cluster.wait_for_line(&["node_1  |", "COMMIT", "during the outage"]);
 
     // What has scrolled away.
-    let page = cluster.printed.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
-    cluster.order("help");
+    let page_line = cluster.printed.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
+    cluster.send_command("help");
     let assignment = if cfg!(windows) { "$env:CLUSTER = \"" } else { "export CLUSTER=" };
-    cluster.wait_for(&[&format!("{assignment}{}", cluster.places)]);
-    cluster.wait_for(&[&page]);
-    cluster.order("dance 1");
-    cluster.wait_for(&["invalid command \"dance 1\""]);
-    let torn = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
-    assert_eq!(cluster.printed.iter().find(torn), None);
-    cluster.order("quit");
+    cluster.wait_for_line(&[&format!("{assignment}{}", cluster.addresses)]);
+    cluster.wait_for_line(&[&page_line]);
+    cluster.send_command("dance 1");
+    cluster.wait_for_line(&["invalid command \"dance 1\""]);
+    let lacks_prefix = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
+    assert_eq!(cluster.printed.iter().find(lacks_prefix), None);
+    cluster.send_command("quit");
     assert_eq!(cluster.child.wait().unwrap().code(), Some(0));
-    cluster.wait_until_nodes_are_gone(3);
+    cluster.wait_for_nodes_to_exit(3);
 }
 
 #[test]
-fn no_node_is_left_behind_when_the_client_is_killed() {
-    let mut cluster = Running::start(2);
-    cluster.wait_for(&["candidate -> leader"]);
+fn nodes_exit_when_client_is_killed() {
+    let mut cluster = ClusterProcess::start(2);
+    cluster.wait_for_line(&["candidate -> leader"]);
     cluster.child.kill().unwrap();
     cluster.child.wait().unwrap();
-    cluster.wait_until_nodes_are_gone(2);
+    cluster.wait_for_nodes_to_exit(2);
 }
 
 /// As a person at a terminal: Ctrl-Z, `bg`, a look at the jobs, `fg`.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(target_os = "linux")] // elsewhere a background job stops when it reads the terminal
-fn it_runs_on_in_the_background_and_takes_orders_again_after_fg() {
-    const SHELL: &str = "import pty, sys
+fn cluster_runs_in_background_and_reads_commands_after_fg() {
+    const JOB_CONTROL_SCRIPT: &str = "import pty, sys
 pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.argv[1:])";
     require("python3");
     let mut command = Command::new("python3");
-    command.args(["-c", SHELL, &program("client")]);
-    let mut cluster = Running::start_as(command, 1);
-    cluster.wait_for(&["candidate -> leader"]);
-    cluster.order("\x1a");
-    cluster.wait_for(&["[1]", "Running"]);
-    cluster.order("stop 1");
-    cluster.wait_for(&["client", "node_1 is killed"]);
+    command.args(["-c", JOB_CONTROL_SCRIPT, &program("client")]);
+    let mut cluster = ClusterProcess::start_with(command, 1);
+    cluster.wait_for_line(&["candidate -> leader"]);
+    cluster.send_command("\x1a");
+    cluster.wait_for_line(&["[1]", "Running"]);
+    cluster.send_command("stop 1");
+    cluster.wait_for_line(&["client", "node_1 is killed"]);
 }
 
 /// A key of the terminal ends the whole process group. (Ctrl-C would not do here: a test in the background ignores it.)
 #[cfg(unix)]
 #[test]
-fn its_temporary_folder_ends_with_its_process_group() {
-    let (temporary, base) = (TempDir::new(), free_port().to_string());
-    let mut command = client(&["cluster", "1", "--base-port", &base]);
-    command.envs(temp_variables(temporary.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
+fn temp_dir_is_removed_when_process_group_is_terminated() {
+    let (temp_dir, base_port) = (TempDir::new(), free_port().to_string());
+    let mut command = client_command(&["cluster", "1", "--base-port", &base_port]);
+    command.envs(temp_variables(temp_dir.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains(" START ")));
-    let left = || fs::read_dir(temporary.path()).unwrap().count();
-    assert_eq!(left(), 1);
+    let count_entries = || fs::read_dir(temp_dir.path()).unwrap().count();
+    assert_eq!(count_entries(), 1);
     crate::common::send_signal("TERM", &[format!("-{}", child.id())]);
     child.wait().unwrap();
-    let deadline = Instant::now() + LIMIT;
-    while left() > 0 {
+    let deadline = Instant::now() + TIMEOUT;
+    while count_entries() > 0 {
         assert!(Instant::now() < deadline, "its folder was left behind");
         thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn the_end_of_its_reader_is_a_normal_end() {
-    let base = free_port().to_string();
-    let data = TempDir::new();
-    let mut child = client(&["cluster", "1", "--base-port", &base, "--election-timeout-ms=300-600"])
+fn cluster_exits_successfully_when_stdout_is_closed() {
+    let base_port = free_port().to_string();
+    let data_dir = TempDir::new();
+    let mut child = client_command(&["cluster", "1", "--base-port", &base_port, "--election-timeout-ms=300-600"])
         .args(["--heartbeat-interval-ms", "100", "--data-dir"])
-        .arg(data.path())
+        .arg(data_dir.path())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut first = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut first).unwrap();
+    let mut first_line = String::new();
+    BufReader::new(child.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
     // The node may not have locked its directory yet, so only /proc can tell.
     #[cfg(target_os = "linux")]
-    gone(&[first.trim().rsplit(' ').next().unwrap().to_string()]);
+    wait_for_pids_to_exit(&[first_line.trim().rsplit(' ').next().unwrap().to_string()]);
 }
 
 #[test]
-fn a_taken_port_is_named_before_anything_starts() {
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = taken.local_addr().unwrap().port();
-    let output = client(&["cluster", "1", "--base-port", &port.to_string()]).output().unwrap();
-    let why = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{why}");
-    assert!(why.contains(&format!("node_1 cannot listen on 127.0.0.1:{port}")) && why.contains("--base-port"), "{why}");
+fn node_port_in_use_is_reported_before_nodes_start() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let output = client_command(&["cluster", "1", "--base-port", &port.to_string()]).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(
+        stderr.contains(&format!("node_1 cannot listen on 127.0.0.1:{port}")) && stderr.contains("--base-port"),
+        "{stderr}"
+    );
     assert!(output.stdout.is_empty());
 }
 
 #[test]
-fn it_says_where_the_page_is_or_which_port_for_it_is_taken() {
-    let mut cluster = Running::start(1);
-    let line = cluster.wait_for(&["the page of this run, for a browser: http://127.0.0.1:"]);
-    let place = &line[line.find("127.").unwrap()..].trim_end_matches('/');
-    let mut page = TcpStream::connect(place).unwrap();
-    page.write_all(format!("GET / HTTP/1.1\r\nHost: {place}\r\nConnection: close\r\n\r\n").as_bytes()).unwrap();
-    let mut answer = String::new();
-    page.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200 ") && answer.contains("<title>raft-lab</title>"), "{answer}");
+fn cluster_prints_page_url_or_reports_http_port_in_use() {
+    let mut cluster = ClusterProcess::start(1);
+    let line = cluster.wait_for_line(&["the page of this run, for a browser: http://127.0.0.1:"]);
+    let address = &line[line.find("127.").unwrap()..].trim_end_matches('/');
+    let mut connection = TcpStream::connect(address).unwrap();
+    connection.write_all(format!("GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 ") && response.contains("<title>raft-lab</title>"), "{response}");
 
-    let (ports, http, temporary) = (free_port().to_string(), place.rsplit(':').next().unwrap(), TempDir::new());
-    let mut command = client(&["cluster", "1", "--base-port", &ports, "--http-base", http]);
-    let output = command.envs(temp_variables(temporary.path())).output().unwrap();
-    let why = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{why}");
-    assert!(why.contains(&format!("cannot listen on {place} for node_1")) && why.contains("--http-base"), "{why}");
+    let (node_port, http_port, temp_dir) =
+        (free_port().to_string(), address.rsplit(':').next().unwrap(), TempDir::new());
+    let mut command = client_command(&["cluster", "1", "--base-port", &node_port, "--http-base", http_port]);
+    let output = command.envs(temp_variables(temp_dir.path())).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(
+        stderr.contains(&format!("cannot listen on {address} for node_1")) && stderr.contains("--http-base"),
+        "{stderr}"
+    );
     assert!(output.stdout.is_empty());
-    assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0, "it left something behind");
+    assert_eq!(fs::read_dir(temp_dir.path()).unwrap().count(), 0, "it left something behind");
 }
 
 #[test]
 #[cfg(target_os = "linux")] // /proc/self/exe
-fn its_nodes_are_the_program_that_it_is_even_after_another_took_its_place() {
-    let folder = TempDir::new();
-    let alone = folder.path().join("client");
-    copy_program("client", &alone);
-    let mut command = clean_command(&alone);
+fn node_restarts_after_client_binary_is_deleted() {
+    let dir = TempDir::new();
+    let client_copy = dir.path().join("client");
+    copy_program("client", &client_copy);
+    let mut command = clean_command(&client_copy);
     // As in the `cargo run` of another project, whose own `node` must stay as it is.
-    command.env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", folder.path());
-    let mut cluster = Running::start_as(command, 1);
-    cluster.wait_for(&["candidate -> leader"]);
-    fs::remove_file(&alone).unwrap();
-    cluster.order("stop 1");
-    cluster.wait_for(&["client", "node_1 has exited"]);
-    cluster.order("start 1");
-    cluster.wait_for(&["node_1  |", "START"]);
+    command.env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", dir.path());
+    let mut cluster = ClusterProcess::start_with(command, 1);
+    cluster.wait_for_line(&["candidate -> leader"]);
+    fs::remove_file(&client_copy).unwrap();
+    cluster.send_command("stop 1");
+    cluster.wait_for_line(&["client", "node_1 has exited"]);
+    cluster.send_command("start 1");
+    cluster.wait_for_line(&["node_1  |", "START"]);
 }
 
 #[test]
 fn console_survives_invalid_utf8() {
-    let mut cluster = Running::start(1);
-    cluster.orders.as_mut().unwrap().write_all(b"st\xc3op 1\nstop 1\n").unwrap();
-    cluster.wait_for(&["node_1 has exited"]);
+    let mut cluster = ClusterProcess::start(1);
+    cluster.stdin.as_mut().unwrap().write_all(b"st\xc3op 1\nstop 1\n").unwrap();
+    cluster.wait_for_line(&["node_1 has exited"]);
 }
 
 #[test]
 #[cfg(unix)] // deletes open files
 fn cluster_exits_if_its_data_is_deleted() {
-    let mut command = client(&[]);
+    let mut command = client_command(&[]);
     command.stderr(Stdio::piped());
-    let mut cluster = Running::start_as(command, 1);
-    cluster.wait_for(&[" COMMIT "]);
-    fs::remove_dir_all(cluster.data.path()).unwrap();
-    cluster.wait_for(&[" ERROR ", "deleted or moved"]);
-    let errors = std::io::read_to_string(cluster.child.stderr.take().unwrap()).unwrap();
-    assert!(errors.ends_with("client: all nodes have exited\n"), "{errors}");
+    let mut cluster = ClusterProcess::start_with(command, 1);
+    cluster.wait_for_line(&[" COMMIT "]);
+    fs::remove_dir_all(cluster.data_dir.path()).unwrap();
+    cluster.wait_for_line(&[" ERROR ", "deleted or moved"]);
+    let stderr = std::io::read_to_string(cluster.child.stderr.take().unwrap()).unwrap();
+    assert!(stderr.ends_with("client: all nodes have exited\n"), "{stderr}");
 }
 
 /// The output is not read before `quit`, so some lines wait in the client, and the rest in the node.
 #[test]
-fn quit_prints_the_pending_lines() {
+fn quit_prints_pending_lines() {
     const STRINGS: usize = 12_500;
     let port = free_port();
-    let mut command = client(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
+    let mut command =
+        client_command(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
     command.arg("--heartbeat-interval-ms=100").stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut cluster = command.spawn().unwrap();
-    let mut bench = client(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRINGS}")]);
+    let mut bench =
+        client_command(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRINGS}")]);
     let bench = bench.env("CLUSTER", format!("127.0.0.1:{port}")).output();
     cluster.stdin.as_mut().unwrap().write_all(b"quit\nstart 1\n").unwrap();
     let output = cluster.wait_with_output().unwrap();
@@ -316,14 +328,14 @@ fn quit_prints_the_pending_lines() {
 }
 
 #[test]
-fn marks_off_keeps_the_marks_for_the_page() -> std::io::Result<()> {
+fn marks_off_hides_marks_on_stdout_but_not_on_page() -> std::io::Result<()> {
     let port = free_port();
-    let mut cluster = Running::start_as(client(&["--marks=off", &format!("--http-base={port}")]), 1);
-    let line = cluster.wait_for(&["candidate -> leader"]);
+    let mut cluster = ClusterProcess::start_with(client_command(&["--marks=off", &format!("--http-base={port}")]), 1);
+    let line = cluster.wait_for_line(&["candidate -> leader"]);
     assert!(line.ends_with(" votes"), "{line}");
-    let (mut page, mut response) = (TcpStream::connect(("127.0.0.1", port))?, String::new());
-    page.write_all(b"GET /page/news HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    page.read_to_string(&mut response)?;
+    let (mut connection, mut response) = (TcpStream::connect(("127.0.0.1", port))?, String::new());
+    connection.write_all(b"GET /page/news HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+    connection.read_to_string(&mut response)?;
     assert!(response.contains("\"mark\":\"#1"), "{response}");
     Ok(())
 }

@@ -18,18 +18,18 @@ fn heartbeats(count: usize) -> String {
 }
 
 #[test]
-fn what_cannot_be_shown_is_said_with_the_fix() {
-    let directory = TempDir::new();
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let (log, page, other) = (path("node_2.log"), path("page.html"), path("other.txt"));
+fn columns_reports_invalid_input_with_hints() {
+    let dir = TempDir::new();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (log, page, not_a_log) = (path("node_2.log"), path("page.html"), path("other.txt"));
     let mut lines = "12:00:00.000 node_2 t1  FOLLOWER  PEER       node_1 connected: a:1\n".to_string();
     lines += &heartbeats(20_000);
     fs::write(&log, &lines).unwrap();
-    fs::write(&other, "hello\nworld\n").unwrap();
+    fs::write(&not_a_log, "hello\nworld\n").unwrap();
 
     failed(&columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
     failed(&columns(&[&path("none")]), 2, &["cannot read", "none: "]);
-    failed(&columns(&[&other]), 1, &["other.txt contains no log lines"]);
+    failed(&columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
     failed(
         &columns(&[&log, "--from", "13:00"]),
         1,
@@ -39,29 +39,29 @@ fn what_cannot_be_shown_is_said_with_the_fix() {
     failed(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
     failed(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
 
-    let too_many = [
+    let too_many_rows = [
         "20001 rows",
         "limit is 20000",
         "\nhelp: use --no-heartbeats (remaining rows: 1)",
         "12:00:00.000 and 12:00:20.999",
     ];
-    failed(&columns(&[&log, "--html", &page]), 1, &too_many);
+    failed(&columns(&[&log, "--html", &page]), 1, &too_many_rows);
     assert!(fs::read(&page).is_err(), "nothing is written");
-    let written = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
-    done_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &written);
+    let expected = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
+    done_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &expected);
 
     failed(&columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]), 1, &["cannot write ", "page.html: "]);
 }
 
 /// `client columns … | head -1` is a normal end.
 #[test]
-fn a_closed_pipe_is_a_normal_end() {
-    let directory = TempDir::new();
-    let log = directory.path().join("node_2.log");
+fn columns_exits_successfully_when_stdout_is_closed() {
+    let dir = TempDir::new();
+    let log = dir.path().join("node_2.log");
     fs::write(&log, heartbeats(20_000)).unwrap();
     let mut command = command(&[], &["columns", log.to_str().unwrap()]);
-    let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    drop(running.stdout.take());
-    let output = running.wait_with_output().unwrap();
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    drop(child.stdout.take());
+    let output = child.wait_with_output().unwrap();
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
 }

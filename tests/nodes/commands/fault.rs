@@ -6,7 +6,7 @@ use crate::common::{CALM, Lab, TempDir, clean_command, program, without_client_p
 use raft_lab::event::Fact;
 use raft_lab::types::Role;
 
-fn client(lab: &Lab, arguments: &[&str]) -> Output {
+fn run_client(lab: &Lab, arguments: &[&str]) -> Output {
     let mut command = clean_command(program("client"));
     command.env("CLUSTER", lab.peers()).args(arguments).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
@@ -14,26 +14,26 @@ fn client(lab: &Lab, arguments: &[&str]) -> Output {
 
 /// The output of a command that succeeds; standard error must be empty. A fix names the client as it was called.
 #[track_caller]
-fn done(lab: &Lab, arguments: &[&str]) -> String {
-    let output = client(lab, arguments);
-    let (text, wrong) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!((output.status.code(), &*wrong), (Some(0), ""), "{arguments:?}: {text}");
-    without_client_path(&text)
+fn expect_success(lab: &Lab, arguments: &[&str]) -> String {
+    let output = run_client(lab, arguments);
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!((output.status.code(), &*stderr), (Some(0), ""), "{arguments:?}: {stdout}");
+    without_client_path(&stdout)
 }
 
 /// The standard error of a command that fails.
 #[track_caller]
-fn failed(lab: &Lab, arguments: &[&str], code: i32) -> String {
-    let output = client(lab, arguments);
+fn expect_failure(lab: &Lab, arguments: &[&str], code: i32) -> String {
+    let output = run_client(lab, arguments);
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
-fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
+fn faults_are_described_logged_and_shown_in_status() {
     let mut lab = Lab::start(3);
     lab.wait_for_leader();
-    for (arguments, order, what) in [
+    for (arguments, fault_text, description) in [
         (
             &["cut", "2", "3"][..],
             "cut 2 3",
@@ -55,16 +55,16 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         (&["pause", "10ms"], "pause 10ms", "the node is frozen"),
         (&["crash", "--for", "100ms"], "crash --for 100ms", "restarts after that time"),
     ] {
-        let shown = done(&lab, &[&["fault", "1"], arguments].concat());
-        let lines: Vec<_> = shown.lines().collect();
-        assert!(lines[0].starts_with(&format!("node_1: {order}: ")) && lines[0].contains(what), "{shown}");
-        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {order}")), "{shown}");
-        lab.wait_until(order, || {
-            lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {order}: "))).cloned()
+        let stdout = expect_success(&lab, &[&["fault", "1"], arguments].concat());
+        let lines: Vec<_> = stdout.lines().collect();
+        assert!(lines[0].starts_with(&format!("node_1: {fault_text}: ")) && lines[0].contains(description), "{stdout}");
+        assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {fault_text}")), "{stdout}");
+        lab.wait_until(fault_text, || {
+            lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
         });
     }
     lab.wait_until("node 1 is back", || lab.status(1));
-    for (arguments, why) in [
+    for (arguments, expected_error) in [
         (&[][..], "fault expects a node"),
         (&["4", "heal"], "a number from 1 to 3, got \"4\""),
         (&["1"], "expected cut, delay, loss"),
@@ -74,32 +74,32 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         (&["1", "pause", "1h"], "fault: expected a time like 500ms or 5s, 1ms to 3600s"),
         (&["1", "crash", "--for"], "--for needs a value: --for TIME"),
     ] {
-        let error = failed(&lab, &[&["fault"], arguments].concat(), 2);
-        assert!(error.contains(why) && error.lines().count() == 1, "{arguments:?}: {error}");
+        let error = expect_failure(&lab, &[&["fault"], arguments].concat(), 2);
+        assert!(error.contains(expected_error) && error.lines().count() == 1, "{arguments:?}: {error}");
     }
-    let error = failed(&lab, &["fault", "1", "cut", "1"], 1);
+    let error = expect_failure(&lab, &["fault", "1", "cut", "1"], 1);
     assert!(error.contains("cut 1 failed: refused: node_1 is this node itself"), "{error}");
 
-    for words in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
-        done(&lab, &[&["fault", "1"], &words.split(' ').collect::<Vec<_>>()[..]].concat());
+    for fault_text in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
+        expect_success(&lab, &[&["fault", "1"], &fault_text.split(' ').collect::<Vec<_>>()[..]].concat());
     }
     let expected = "\nnode_1: cut 2 3: messages between node_1 and node_2, node_3 are dropped, until you run `client heal`\n\
          node_1: delay 2 500ms: messages to node_2 are delayed, until you run `client heal`\n\
          node_1: loss 3 5%: 5% of the messages to node_3 are dropped, until you run `client heal`\n";
-    let status = done(&lab, &["status"]);
+    let status = expect_success(&lab, &["status"]);
     assert!(status.contains(expected), "{status}");
-    let json = done(&lab, &["status", "--json"]);
+    let json = expect_success(&lab, &["status", "--json"]);
     assert!(json.contains(r#""faults":["cut 2 3","delay 2 500ms","loss 3 5%"]}"#), "{json}");
-    done(&lab, &["heal"]);
-    lab.wait_until("the status shows no problem", || (!done(&lab, &["status"]).contains(": ")).then_some(()));
-    assert_eq!(done(&lab, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
+    expect_success(&lab, &["heal"]);
+    lab.wait_until("the status shows no problem", || (!expect_success(&lab, &["status"]).contains(": ")).then_some(()));
+    assert_eq!(expect_success(&lab, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
 
     // Without timers the roles stay as they are, so the last line depends only on the links.
     let leader = lab.wait_until("a leader whose cluster has paused its timers", || {
         (1..=3).for_each(|node| _ = lab.fault(node, "timer on"));
         lab.wait_for_leader();
         (1..=3).for_each(|node| _ = lab.fault(node, "timer off"));
-        lab.leader().filter(|_| !done(&lab, &["status"]).contains("Cannot commit"))
+        lab.leader().filter(|_| !expect_success(&lab, &["status"]).contains("Cannot commit"))
     });
     let (term, others) = (lab.status(leader).unwrap().term, lab.others(leader));
     others.iter().for_each(|node| _ = lab.fault(*node, &format!("cut --to {leader}")));
@@ -107,50 +107,50 @@ fn a_fault_is_shown_in_words_with_what_to_look_for_and_in_the_status() {
         "\nCannot commit: node_{leader} is the leader of term {term}, but it is cut off from node_{}, node_{}.\n",
         others[0], others[1]
     );
-    let status = done(&lab, &["status"]);
+    let status = expect_success(&lab, &["status"]);
     assert!(status.ends_with(&expected), "{status}");
-    assert!(!done(&lab, &["status", "--json"]).contains("Cannot commit"));
+    assert!(!expect_success(&lab, &["status", "--json"]).contains("Cannot commit"));
     others.iter().for_each(|node| lab.kill(*node));
     let expected = "\nCannot commit: only 1 of 3 nodes answers, and a majority is 2.\n";
-    lab.wait_until(expected, || done(&lab, &["status"]).ends_with(expected).then_some(()));
+    lab.wait_until(expected, || expect_success(&lab, &["status"]).ends_with(expected).then_some(()));
     // With one address, the client cannot know whether the other two nodes are running.
-    assert!(!done(&lab, &["--cluster", &lab.address(leader).to_string(), "status"]).contains("commit:"));
+    assert!(!expect_success(&lab, &["--cluster", &lab.address(leader).to_string(), "status"]).contains("commit:"));
 }
 
 /// The nodes say who they are: the place in the list says nothing.
 #[test]
-fn a_list_in_another_order_leads_to_the_right_nodes() {
+fn commands_reach_right_nodes_when_addresses_are_reordered() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
-    let list = [2, 3, 1].map(|node| lab.address(node).to_string()).join(",");
-    let ask = |arguments: &[&str]| done(&lab, &[&["--cluster", &list], arguments].concat());
-    ask(&["fault", "1", "loss", "2", "5%"]);
+    let addresses = [2, 3, 1].map(|node| lab.address(node).to_string()).join(",");
+    let run = |arguments: &[&str]| expect_success(&lab, &[&["--cluster", &addresses], arguments].concat());
+    run(&["fault", "1", "loss", "2", "5%"]);
     lab.wait_for_lines(1, "FAULT      loss 2 5%: ", 1);
-    ask(&["append", "x", "--node", &leader.to_string()]);
-    let cut = ask(&["partition", "1"]);
-    assert!(cut.contains("node_1 is cut off from node_2, node_3\n"), "{cut}");
-    ask(&["heal"]);
-    let copy = client(&lab, &["--cluster", &list, "log", "--node", "3"]);
-    assert!(String::from_utf8_lossy(&copy.stderr).starts_with("-- node_3's local copy"), "{copy:?}");
+    run(&["append", "x", "--node", &leader.to_string()]);
+    let stdout = run(&["partition", "1"]);
+    assert!(stdout.contains("node_1 is cut off from node_2, node_3\n"), "{stdout}");
+    run(&["heal"]);
+    let output = run_client(&lab, &["--cluster", &addresses, "log", "--node", "3"]);
+    assert!(String::from_utf8_lossy(&output.stderr).starts_with("-- node_3's local copy"), "{output:?}");
     // The timers of a busy machine may fire late.
-    assert!(ask(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
+    assert!(run(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
 }
 
 #[test]
-fn nodes_without_leave_refuse_and_the_client_says_the_fix() {
+fn fault_commands_fail_with_hint_when_faults_are_disabled() {
     let mut lab = Lab::start_with(3, &[("FAULTS", "off")]);
     let leader = lab.wait_for_leader();
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
-        let error = failed(&lab, arguments, 1);
+        let error = expect_failure(&lab, arguments, 1);
         assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
     }
-    let played = client(&lab, &["--cluster", &lab.peers(), "scenario", "split-vote"]);
+    let output = run_client(&lab, &["--cluster", &lab.peers(), "scenario", "split-vote"]);
     let verdict = "FAIL split-vote: cannot run the story: node_1: ";
-    assert!(String::from_utf8_lossy(&played.stdout).contains(verdict), "{played:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains(verdict), "{output:?}");
     assert_eq!(lab.leader(), Some(leader));
     let follower = leader % 3 + 1;
     lab.kill(follower);
-    let error = failed(&lab, &["split-vote"], 1);
+    let error = expect_failure(&lab, &["split-vote"], 1);
     assert!(
         error.ends_with(&format!("help: type `start {follower}` in the terminal of `client cluster`\n")),
         "{error}"
@@ -158,81 +158,89 @@ fn nodes_without_leave_refuse_and_the_client_says_the_fix() {
 }
 
 #[test]
-fn a_partition_and_its_end() {
+fn partition_isolates_minority_until_healed() {
     let mut lab = Lab::start(5);
-    let old = lab.wait_for_leader();
+    let old_leader = lab.wait_for_leader();
     lab.append("together");
     // The leader and one more on one side.
-    let others = lab.others(old);
-    let names = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
-    let (small, large) = ([old, others[0]], &others[1..]);
+    let others = lab.others(old_leader);
+    let join_ids = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
+    let (minority, majority) = ([old_leader, others[0]], &others[1..]);
     // An earlier partition leaves no trace.
-    done(&lab, &["partition", &names(&[old])]);
-    let shown = done(&lab, &["partition", &names(&small), &names(large)]);
-    assert!(shown.contains("no majority: cannot commit") && shown.contains("a majority: can elect"), "{shown}");
-    assert_eq!(shown.matches(" is cut off from node_").count(), 5, "{shown}");
-    let new = lab.wait_until("the large part has a leader", || {
-        large.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
+    expect_success(&lab, &["partition", &join_ids(&[old_leader])]);
+    let stdout = expect_success(&lab, &["partition", &join_ids(&minority), &join_ids(majority)]);
+    assert!(stdout.contains("no majority: cannot commit") && stdout.contains("a majority: can elect"), "{stdout}");
+    assert_eq!(stdout.matches(" is cut off from node_").count(), 5, "{stdout}");
+    let new_leader = lab.wait_until("the large part has a leader", || {
+        majority.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
     });
     lab.wait_until("the old leader has stepped down", || {
-        lab.status(old).filter(|status| status.role != Role::Leader && status.term < lab.status(new).unwrap().term)
+        lab.status(old_leader)
+            .filter(|status| status.role != Role::Leader && status.term < lab.status(new_leader).unwrap().term)
     });
-    for node in small {
-        let up = || lab.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("it hears its own part only", || (up() == Some(1)).then_some(()));
+    for node in minority {
+        let count_connected = || lab.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
+        lab.wait_until("it hears its own part only", || (count_connected() == Some(1)).then_some(()));
     }
-    lab.wait_for_lines(old, "offline: cut by a fault", 1);
+    lab.wait_for_lines(old_leader, "offline: cut by a fault", 1);
     lab.append("without two");
-    assert_eq!(lab.log(old).map(|log| log.len()), Some(1));
+    assert_eq!(lab.log(old_leader).map(|log| log.len()), Some(1));
 
     // The output names a dead node, and the others are healed all the same.
-    lab.kill(small[1]);
-    let weak = client(&lab, &["partition", &names(&[small[0], small[1], large[0]])]);
-    let weak = String::from_utf8_lossy(&weak.stdout);
-    assert!(weak.contains("a majority, but too few of its nodes are running") && !weak.contains("can elect"), "{weak}");
-    let output = client(&lab, &["heal"]);
-    let (shown, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    lab.kill(minority[1]);
+    let degraded = run_client(&lab, &["partition", &join_ids(&[minority[0], minority[1], majority[0]])]);
+    let degraded = String::from_utf8_lossy(&degraded.stdout);
+    assert!(
+        degraded.contains("a majority, but too few of its nodes are running") && !degraded.contains("can elect"),
+        "{degraded}"
+    );
+    let output = run_client(&lab, &["heal"]);
+    let (stdout, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(1));
-    assert_eq!(shown.matches(": healed").count(), 4, "{shown}");
-    assert!(error.contains(&format!("failed on node_{}: connection refused", small[1])), "{error}");
-    lab.start_node(small[1]);
+    assert_eq!(stdout.matches(": healed").count(), 4, "{stdout}");
+    assert!(error.contains(&format!("failed on node_{}: connection refused", minority[1])), "{error}");
+    lab.start_node(minority[1]);
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    assert_eq!(done(&lab, &["heal"]).matches(": healed").count(), 5);
+    assert_eq!(expect_success(&lab, &["heal"]).matches(": healed").count(), 5);
     lab.judge();
 
-    for (arguments, why) in
+    for (arguments, expected_error) in
         [(&["1,2", "2,3"][..], "given twice"), (&[], "at least two groups"), (&["6"], "from 1 to 5")]
     {
-        assert!(failed(&lab, &[&["partition"], arguments].concat(), 2).contains(why));
+        assert!(expect_failure(&lab, &[&["partition"], arguments].concat(), 2).contains(expected_error));
     }
 }
 
 #[test]
-fn a_split_vote_of_two_with_two_who_only_vote() {
+fn split_vote_works_with_two_candidates_and_two_voters() {
     let lab = Lab::start_with(5, &CALM);
     let leader = lab.wait_for_leader();
     let others = lab.others(leader);
-    let shown = done(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
-    assert_eq!(shown.matches("VOTE       received from").count(), 2, "each has one of the voters: {shown}");
-    assert!(shown.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")), "{shown}");
-    let term = shown.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
-    let Some(term) = term else { lab.fail(&format!("no split: {shown}")) };
+    let stdout = expect_success(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
+    assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each has one of the voters: {stdout}");
+    assert!(
+        stdout.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")),
+        "{stdout}"
+    );
+    let term =
+        stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
+    let Some(term) = term else { lab.fail(&format!("no split: {stdout}")) };
     let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
-    assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{shown}");
-    assert!(events.iter().all(|event| event.role != Role::Leader), "{shown}");
+    assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{stdout}");
+    assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
     lab.wait_for_lines(1, "heal: ", 1);
-    assert!(lab.lines_with(1, "heal: ").len() == 1, "everything is healed once: {shown}");
+    assert!(lab.lines_with(1, "heal: ").len() == 1, "everything is healed once: {stdout}");
     assert_few_faults_and_no_restart(&lab);
     lab.judge();
     let leader = lab.wait_for_leader();
-    let led = format!("{leader},{}", lab.others(leader)[0]);
-    for (words, why) in [
+    let with_leader = format!("{leader},{}", lab.others(leader)[0]);
+    for (nodes, expected_error) in [
         ("1", "expected at least two nodes"),
         ("1,1", "given twice"),
         ("1,6", "from 1 to 5"),
-        (&led, "is the leader; name two followers"),
+        (&with_leader, "is the leader; name two followers"),
     ] {
-        assert!(failed(&lab, &["split-vote", words], 2).contains(why));
+        assert!(expect_failure(&lab, &["split-vote", nodes], 2).contains(expected_error));
     }
 }
 
@@ -244,18 +252,18 @@ fn assert_few_faults_and_no_restart(lab: &Lab) {
 }
 
 #[test]
-fn a_split_vote_stops_no_node_and_logs_few_faults() {
+fn split_vote_stops_no_node_and_logs_few_faults() {
     for size in [3, 5] {
         let lab = Lab::start_with(size, &CALM);
         lab.append("before");
-        done(&lab, &["split-vote"]);
+        expect_success(&lab, &["split-vote"]);
         (1..=size).for_each(|node| lab.wait_for_lines(node, "heal: ", 1));
         assert_few_faults_and_no_restart(&lab);
-        let folder = TempDir::new();
-        let log = folder.path().join("run.log");
+        let dir = TempDir::new();
+        let log = dir.path().join("run.log");
         std::fs::write(&log, (1..=size).flat_map(|node| lab.marked_lines(node)).collect::<Vec<_>>().join("\n"))
             .unwrap();
-        let report = done(&lab, &["verify", &log.display().to_string()]);
+        let report = expect_success(&lab, &["verify", &log.display().to_string()]);
         for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
             assert!(report.contains(line), "{report}");
         }
@@ -264,11 +272,11 @@ fn a_split_vote_stops_no_node_and_logs_few_faults() {
 
 #[test]
 #[ignore = "long"]
-fn a_split_vote_needs_a_majority_of_followers() {
+fn split_vote_needs_majority_of_followers() {
     let mut lab = Lab::start_with(4, &CALM);
     lab.wait_for_equal_logs();
     let stopped = lab.others(lab.wait_for_leader())[0];
     lab.kill(stopped);
-    let error = failed(&lab, &["split-vote"], 1);
+    let error = expect_failure(&lab, &["split-vote"], 1);
     assert!(error.contains(&format!("to win a pre-vote; help: type `start {stopped}`")), "{error}");
 }

@@ -7,22 +7,22 @@ use crate::common::web::Web;
 use crate::common::{TempDir, free_ports, program};
 
 /// Starts the client in this folder. Returns its page, and the address that it has printed.
-fn serve(folder: &TempDir, arguments: &[&str]) -> (Web, String) {
-    let base = free_ports(1);
+fn start_server(dir: &TempDir, arguments: &[&str]) -> (Web, String) {
+    let base_port = free_ports(1);
     let mut command = Command::new(program("client"));
-    command.current_dir(folder.path()).args(arguments).args(["--http-base", &base.to_string()]);
+    command.current_dir(dir.path()).args(arguments).args(["--http-base", &base_port.to_string()]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
-    let address = output.by_ref().lines().map_while(Result::ok).find(|line| line.contains("for a browser: "));
+    let url_line = output.by_ref().lines().map_while(Result::ok).find(|line| line.contains("for a browser: "));
     child.stdout = Some(output.into_inner());
-    (Web::beside(child, base), address.unwrap_or_else(|| panic!("{arguments:?} has printed no address")))
+    (Web::beside(child, base_port), url_line.unwrap_or_else(|| panic!("{arguments:?} has printed no address")))
 }
 
 #[test]
-fn a_page_behind_a_proxy_takes_the_named_host_and_no_other() {
-    let (folder, port) = (TempDir::new(), free_ports(1).to_string());
+fn host_flag_allows_only_given_host() {
+    let (dir, port) = (TempDir::new(), free_ports(1).to_string());
     for command in [&["play"][..], &["cluster", "1", "--base-port", &port]] {
-        let (web, _) = serve(&folder, &[command, &["--host", "hub.example"]].concat());
+        let (web, _) = start_server(&dir, &[command, &["--host", "hub.example"]].concat());
         web.ask(1, "GET", "/", &[("Host", "hub.example")], "").expect(200);
         web.ask(1, "GET", "/", &[("Host", "other.example")], "").expect(421);
     }
@@ -31,22 +31,22 @@ fn a_page_behind_a_proxy_takes_the_named_host_and_no_other() {
 #[test]
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
-fn a_file_whose_name_looks_like_a_link_is_a_file() {
+fn story_file_with_link_like_name_is_read_as_file() {
     use crate::common::installed::require;
     use std::fs;
 
     require("python3");
-    let folder = TempDir::new();
-    fs::write(folder.path().join("node.py"), include_str!("../exam/good.py")).unwrap();
+    let dir = TempDir::new();
+    fs::write(dir.path().join("node.py"), include_str!("../exam/good.py")).unwrap();
     for name in ["story.txt", "story.lab.3", "week#6.txt"] {
-        fs::write(folder.path().join(name), "lab 3\ntimer 2\n").unwrap();
-        let (_web, address) = serve(&folder, &["play", "node.py", name]);
-        assert!(address.ends_with("/#story.lab.3..timer.2"), "{name}: {address}");
+        fs::write(dir.path().join(name), "lab 3\ntimer 2\n").unwrap();
+        let (_web, url_line) = start_server(&dir, &["play", "node.py", name]);
+        assert!(url_line.ends_with("/#story.lab.3..timer.2"), "{name}: {url_line}");
     }
     // A link of one line, which has two spaces after `lab`.
-    let (_web, address) = serve(&folder, &["play", "node.py", "story.lab_20.3"]);
-    assert!(address.ends_with("/#story.lab_20.3"), "{address}");
+    let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
+    assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
     let mut missing = Command::new(program("client"));
-    let missing = missing.current_dir(folder.path()).args(["play", "node.py", "story.md"]).output().unwrap();
+    let missing = missing.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&missing.stderr).contains("cannot be read as a file"), "{missing:?}");
 }

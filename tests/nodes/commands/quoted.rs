@@ -11,39 +11,47 @@ use crate::common::played::{client, command, failed, nobody, text};
 use crate::common::{Lab, sample};
 
 /// Returns random strings, many with characters that need escapes, and the string with the longest possible line.
-fn strings(max_bytes: usize) -> Vec<String> {
-    let mut random = Random::from_seed(sample::seed());
+fn random_strings(max_bytes: usize) -> Vec<String> {
+    let mut rng = Random::from_seed(sample::seed());
     let hidden: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
     let syntax = ["\"", "\\", "\n", "\r", "\t", " ", "n", "u{200b}", "2@1 ", "\u{feff}"];
-    let mut piece = || match random.below(3) {
-        0 => hidden[random.below(hidden.len() as u64) as usize].to_string(),
-        1 => syntax[random.below(syntax.len() as u64) as usize].to_string(),
-        _ => char::from_u32(random.below(0x11_0000) as u32).unwrap_or('x').to_string(),
+    let mut random_piece = || match rng.below(3) {
+        0 => hidden[rng.below(hidden.len() as u64) as usize].to_string(),
+        1 => syntax[rng.below(syntax.len() as u64) as usize].to_string(),
+        _ => char::from_u32(rng.below(0x11_0000) as u32).unwrap_or('x').to_string(),
     };
-    (0..200).map(|number| (0..number % 12).map(|_| piece()).collect()).chain(["\u{1f}".repeat(max_bytes)]).collect()
+    (0..200)
+        .map(|number| (0..number % 12).map(|_| random_piece()).collect())
+        .chain(["\u{1f}".repeat(max_bytes)])
+        .collect()
 }
 
-/// Writes `strings` with the protocol, saves them with `read`, and appends that file in each of its usual encodings.
-fn assert_round_trip(strings: &[String], change: fn(&str) -> Change, read: &[&str], append: &[&str]) {
+/// Writes `strings` with the protocol, saves them with `read_arguments`, and appends that file in each of its usual encodings.
+fn assert_round_trip(
+    strings: &[String],
+    make_change: fn(&str) -> Change,
+    read_arguments: &[&str],
+    append_arguments: &[&str],
+) {
     let lab = Lab::start(1);
     lab.wait_for_leader();
     let mut requests = String::new();
     for string in strings {
-        change(string).request(None).encode(&mut requests);
+        make_change(string).request(None).encode(&mut requests);
         requests.push('\n');
     }
     assert!(lab.ask(1, &requests).unwrap().iter().all(|answer| answer.starts_with("ok ")));
 
-    let save = || text(&client(&[&lab.peers()], read).stdout).to_owned();
-    let (saved, path) = (save(), lab.data_dir(1).with_file_name("strings.txt"));
+    let read_all = || text(&client(&[&lab.peers()], read_arguments).stdout).to_owned();
+    let (saved, path) = (read_all(), lab.data_dir(1).with_file_name("strings.txt"));
     let notepad = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
     let powershell: Vec<u8> = notepad.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for file in [saved.as_bytes(), notepad.trim_end().as_bytes(), &powershell] {
-        fs::write(&path, file).unwrap();
-        let output = command(&[&lab.peers()], append).stdin(File::open(&path).unwrap()).output().unwrap();
+    for bytes in [saved.as_bytes(), notepad.trim_end().as_bytes(), &powershell] {
+        fs::write(&path, bytes).unwrap();
+        let output = command(&[&lab.peers()], append_arguments).stdin(File::open(&path).unwrap()).output().unwrap();
         assert!(output.status.success(), "{}", text(&output.stderr));
     }
-    let all = save();
+    let all = read_all();
     assert_eq!(all.lines().count(), 4 * strings.len());
     for (line, expected) in all.lines().zip(strings.iter().cycle()) {
         assert_eq!(unquote(&line[line.find('"').unwrap()..]).unwrap(), *expected);
@@ -51,18 +59,23 @@ fn assert_round_trip(strings: &[String], change: fn(&str) -> Change, read: &[&st
 }
 
 #[test]
-fn random_strings_of_the_log_round_trip() {
-    let change = |text: &str| Change::Append(text.into());
-    assert_round_trip(&strings(MAX_TEXT_BYTES), change, &["log"], &["append", "--quoted", "-"]);
+fn random_strings_in_log_round_trip() {
+    let make_change = |text: &str| Change::Append(text.into());
+    assert_round_trip(&random_strings(MAX_TEXT_BYTES), make_change, &["log"], &["append", "--quoted", "-"]);
 }
 
 #[test]
-fn random_strings_of_a_list_round_trip() {
-    let change = |text: &str| Change::write(WriteKind::Append, "a", [text]);
-    assert_round_trip(&strings(MAX_TEXT_BYTES - 1), change, &["get", "a"], &["append", "--key", "a", "--quoted", "-"]);
+fn random_strings_in_list_round_trip() {
+    let make_change = |text: &str| Change::write(WriteKind::Append, "a", [text]);
+    assert_round_trip(
+        &random_strings(MAX_TEXT_BYTES - 1),
+        make_change,
+        &["get", "a"],
+        &["append", "--key", "a", "--quoted", "-"],
+    );
 }
 
 #[test]
-fn quoted_needs_standard_input() {
+fn quoted_flag_requires_stdin() {
     failed(&client(&[&nobody()], &["append", "--quoted", "strings.txt"]), 2, &["--quoted works only with -"]);
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Output, Stdio};
 use crate::common::Lab;
 use crate::common::played::{client, command, text};
 
-fn spawn(lab: &Lab, arguments: &[&str], input: &str) -> Child {
+fn spawn_append(lab: &Lab, arguments: &[&str], input: &str) -> Child {
     let mut command = command(&[&lab.peers()], &[&["append", "-"], arguments].concat());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
@@ -14,23 +14,23 @@ fn spawn(lab: &Lab, arguments: &[&str], input: &str) -> Child {
 }
 
 /// Appends the lines, and returns the session.
-fn append(lab: &Lab, key: &[&str], input: &str) -> String {
-    let output = spawn(lab, key, input).wait_with_output().unwrap();
+fn append(lab: &Lab, key_flags: &[&str], input: &str) -> String {
+    let output = spawn_append(lab, key_flags, input).wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     text(&output.stderr).split_once("--resume ").unwrap().1.lines().next().unwrap().to_string()
 }
 
-fn resume(lab: &Lab, session: &str, key: &[&str], input: &str) -> Output {
-    spawn(lab, &[&["--resume", session], key].concat(), input).wait_with_output().unwrap()
+fn resume(lab: &Lab, session: &str, key_flags: &[&str], input: &str) -> Output {
+    spawn_append(lab, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
 }
 
 #[track_caller]
-fn assert_rejected(lab: &Lab, session: &str, key: &[&str], input: &str, reason: &str) {
-    let lengths = || client(&[&lab.peers()], &["keys"]).stdout;
-    let (before, output) = (lengths(), resume(lab, session, key, input));
+fn assert_rejected(lab: &Lab, session: &str, key_flags: &[&str], input: &str, reason: &str) {
+    let list_lengths = || client(&[&lab.peers()], &["keys"]).stdout;
+    let (before, output) = (list_lengths(), resume(lab, session, key_flags, input));
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
     assert!(text(&output.stderr).contains(reason), "{reason}: {output:?}");
-    assert_eq!(lengths(), before);
+    assert_eq!(list_lengths(), before);
 }
 
 fn rows(count: usize) -> String {
@@ -38,55 +38,62 @@ fn rows(count: usize) -> String {
 }
 
 #[test]
-fn different_input_is_rejected() {
+fn resume_rejects_different_input() {
     let lab = Lab::start(1);
-    for key in [&[][..], &["--key", "log"], &["--key", "a"]] {
-        let session = append(&lab, key, &rows(100));
-        let edits = if key.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
-        for line in edits {
+    for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
+        let session = append(&lab, key_flags, &rows(100));
+        let edited_lines = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
+        for line in edited_lines {
             let input = rows(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
-            assert_rejected(&lab, &session, key, &input, &format!("line {line} is \"edited\", but "));
+            assert_rejected(&lab, &session, key_flags, &input, &format!("line {line} is \"edited\", but "));
         }
         for count in [0, 20, 99] {
-            assert_rejected(&lab, &session, key, &rows(count), &format!("ends before line {}, ", count + 1));
+            assert_rejected(&lab, &session, key_flags, &rows(count), &format!("ends before line {}, ", count + 1));
         }
-        let output = resume(&lab, &session, key, &rows(300));
+        let output = resume(&lab, &session, key_flags, &rows(300));
         assert!(output.status.success() && !text(&output.stderr).contains("compared"), "{output:?}");
         assert_eq!(text(&output.stdout).lines().count(), 264);
 
         // The pipe broke inside a line.
-        let session = append(&lab, key, "pay 60");
-        assert_rejected(&lab, &session, key, "pay 6000 to alice\nnext\n", " has \"pay 60\"; nothing was appended");
+        let session = append(&lab, key_flags, "pay 60");
+        assert_rejected(
+            &lab,
+            &session,
+            key_flags,
+            "pay 6000 to alice\nnext\n",
+            " has \"pay 60\"; nothing was appended",
+        );
     }
 }
 
 #[test]
-fn entries_of_an_earlier_resume_do_not_hide_a_difference_in_a_list() {
-    let (lab, key) = (Lab::start(1), ["--key", "a"]);
-    let session = append(&lab, &key, &rows(2));
-    assert!(resume(&lab, &session, &key, &rows(4)).status.success());
+fn edited_list_line_is_rejected_after_earlier_resume() {
+    let (lab, key_flags) = (Lab::start(1), ["--key", "a"]);
+    let session = append(&lab, &key_flags, &rows(2));
+    assert!(resume(&lab, &session, &key_flags, &rows(4)).status.success());
     for line in 1..=4 {
         let input = rows(5).replace(&format!("row {line}"), "edited");
-        assert_rejected(&lab, &session, &key, &input, &format!("line {line} is \"edited\""));
+        assert_rejected(&lab, &session, &key_flags, &input, &format!("line {line} is \"edited\""));
     }
 }
 
 #[test]
-fn different_key_is_rejected() {
+fn resume_rejects_different_key() {
     let lab = Lab::start(1);
-    let [_, to_log, to_a] = [&["--key", "older"][..], &[], &["--key", "a"]].map(|key| append(&lab, key, &rows(2)));
-    assert_rejected(&lab, &to_a, &[], &rows(3), "did not append to the log");
-    for (session, key) in [(&to_a, "older"), (&to_a, "absent"), (&to_log, "a")] {
+    let [_, log_session, a_session] =
+        [&["--key", "older"][..], &[], &["--key", "a"]].map(|key_flags| append(&lab, key_flags, &rows(2)));
+    assert_rejected(&lab, &a_session, &[], &rows(3), "did not append to the log");
+    for (session, key) in [(&a_session, "older"), (&a_session, "absent"), (&log_session, "a")] {
         assert_rejected(&lab, session, &["--key", key], &rows(3), &format!("did not append to \"{key}\""));
     }
 }
 
 #[test]
-fn writes_of_other_clients_do_not_prevent_a_resume() {
+fn resume_succeeds_despite_writes_of_other_clients() {
     let lab = Lab::start(1);
-    for (key, other, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
+    for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append(&lab, &["--key", key], &rows(10));
-        assert!(lab.ask(1, &format!("{other} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
+        assert!(lab.ask(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
         // The other write comes after the replayed lines, then among them, then among the skipped lines.
         for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
             let output = resume(&lab, &session, &["--key", key], &rows(count));
@@ -97,10 +104,10 @@ fn writes_of_other_clients_do_not_prevent_a_resume() {
 }
 
 #[test]
-fn late_line_of_the_interrupted_command_is_compared() {
+fn resume_checks_line_that_commits_late() {
     let lab = Lab::start(1);
     let session = append(&lab, &[], "first\n");
-    let mut resumed = spawn(&lab, &["--resume", &session], "first\n");
+    let mut resumed = spawn_append(&lab, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     lab.ask(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
     resumed.stdin.as_mut().unwrap().write_all(b"pay 6000\n").unwrap();

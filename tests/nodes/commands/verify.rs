@@ -14,15 +14,15 @@ use raft_lab::verify::logs::LogReader;
 const SETTINGS: &str = "election timeout 6-10 s, heartbeat every 2 s";
 
 /// The running checksum of the log of the story through 1@1 or 2@1.
-fn sum(index: u64) -> String {
-    let one = chain(0, EntryId::new(1, 1), Content::Noop);
-    let two = chain(one, EntryId::new(2, 1), Content::Text("SET 5"));
-    format!("{:08x}", if index == 1 { one } else { two })
+fn checksum(index: u64) -> String {
+    let through_1 = chain(0, EntryId::new(1, 1), Content::Noop);
+    let through_2 = chain(through_1, EntryId::new(2, 1), Content::Text("SET 5"));
+    format!("{:08x}", if index == 1 { through_1 } else { through_2 })
 }
 
 /// A true story: node_1 leads t1 and dies, node_2 leads t2, node_1 comes back.
-fn story() -> String {
-    let sum = sum(2);
+fn valid_log() -> String {
+    let checksum = checksum(2);
     format!(
         "12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, {SETTINGS}, new disk 0000000000000001
 12:00:00.002 node_2 t0  FOLLOWER  START      node_2 of 3, {SETTINGS}, new disk 0000000000000002
@@ -67,7 +67,7 @@ fn story() -> String {
 12:00:16.006 node_2 t2  LEADER    REPLICATED 1@1..3@2 on node_3: 2 of 3
 12:00:16.006 node_2 t2  LEADER    COMMIT     3@2 no-op
 12:00:16.007 node_3 t2  FOLLOWER  COMMIT     3@2 no-op
-12:00:17.001 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, log through 2@1 sum={sum}, disk 0000000000000001
+12:00:17.001 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, log through 2@1 sum={checksum}, disk 0000000000000001
 12:00:17.002 node_1 t2  FOLLOWER  TERM       t1 -> t2: node_2 is at t2
 12:00:17.002 node_1 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:17.002 node_1 t2  FOLLOWER  APPEND     3@2 no-op from leader node_2
@@ -93,9 +93,9 @@ fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
 
 /// The report on these lines, which must end with this code and say all this.
 #[track_caller]
-fn reports(input: &str, code: i32, parts: &[&str]) -> String {
-    let (found, report, errors) = verify(&["-"], input);
-    assert_eq!((found, &*errors), (Some(code), ""), "{report}");
+fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
+    let (exit_code, report, stderr) = verify(&["-"], input);
+    assert_eq!((exit_code, &*stderr), (Some(code), ""), "{report}");
     for part in parts {
         assert!(report.contains(part), "{part:?} is not in\n{report}");
     }
@@ -103,8 +103,12 @@ fn reports(input: &str, code: i32, parts: &[&str]) -> String {
 }
 
 #[test]
-fn a_true_story_passes_and_the_checklist_is_seen() {
-    let report = reports(&marked(&story()), 0, &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"]);
+fn valid_log_passes_with_full_checklist() {
+    let report = assert_report(
+        &marked(&valid_log()),
+        0,
+        &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"],
+    );
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
@@ -112,49 +116,58 @@ fn a_true_story_passes_and_the_checklist_is_seen() {
 }
 
 #[test]
-fn a_pass_says_what_was_not_checked() {
+fn passing_report_states_limits_of_check() {
     let unmarked = "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
-    reports(&story(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
-    let story = story();
-    let (first_term, _) = story.split_once("12:00:16.001").unwrap();
-    reports(&marked(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
+    assert_report(&valid_log(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
+    let valid_log = valid_log();
+    let (first_term, _) = valid_log.split_once("12:00:16.001").unwrap();
+    assert_report(&marked(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
 }
 
 /// Ctrl-C and `up` stop a leader and its followers, too.
 #[test]
-fn a_restart_of_the_whole_cluster_is_no_dead_leader_or_follower() {
-    let runs =
+fn full_cluster_restart_is_not_dead_leader_or_follower() {
+    let expected =
         ["seen      typical run: ", "not seen  split vote: ", "seen      dead leader: ", "not seen  dead follower"];
-    reports(&marked(&story()), 0, &runs);
-    let start = |node| {
-        let disk = format!("log through 2@1 sum={}, disk 000000000000000{node}", sum(2));
+    assert_report(&marked(&valid_log()), 0, &expected);
+    let start_line = |node| {
+        let disk = format!("log through 2@1 sum={}, disk 000000000000000{node}", checksum(2));
         format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {disk}\n")
     };
-    let last = "12:00:10.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it\n";
-    let text = story().replacen("12:00:16.001", &format!("{last}{}{}12:00:16.001", start(2), start(3)), 1);
+    let peer_lost_line = "12:00:10.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it\n";
+    let text = valid_log().replacen(
+        "12:00:16.001",
+        &format!("{peer_lost_line}{}{}12:00:16.001", start_line(2), start_line(3)),
+        1,
+    );
     let (_, report, _) = verify(&["-"], &marked(&text));
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
 /// A node that is stopped again at once can show nothing: the others are judged, and the run is whole.
 #[test]
-fn a_node_that_is_stopped_again_at_once() {
-    let again = format!("log through 2@1 sum={}, disk 0000000000000001\n", sum(2));
-    let start =
-        format!("12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {again}12:00:17.001 node_1");
-    let shown = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
-    reports(&marked(&story().replace("12:00:17.001 node_1", &start)), 0, &[shown]);
+fn node_stopped_right_after_restart_need_not_catch_up() {
+    let recovered_state = format!("log through 2@1 sum={}, disk 0000000000000001\n", checksum(2));
+    let extra_start = format!(
+        "12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {recovered_state}12:00:17.001 node_1"
+    );
+    let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
+    assert_report(&marked(&valid_log().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
     // For good: the others go on for longer than it could be silent.
-    let story = story();
-    let (before, _) = story.split_once("12:00:17.002").unwrap();
-    let until = |time: &str| marked(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
-    reports(&until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
-    reports(&until("12:00:28.000"), 0, &["no node was restarted; stopped again before catching up: node_1\n"]);
+    let valid_log = valid_log();
+    let (before, _) = valid_log.split_once("12:00:17.002").unwrap();
+    let log_until = |time: &str| marked(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
+    assert_report(&log_until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
+    assert_report(
+        &log_until("12:00:28.000"),
+        0,
+        &["no node was restarted; stopped again before catching up: node_1\n"],
+    );
 }
 
 /// A property, a part of the story, and what takes its place, whose first line is false. Then an earlier line that it
 /// contradicts; none if it shows the fault alone. `client/wrong` has logs for the other properties.
-const FALSE: [(&str, &str, &str, &str); 9] = [
+const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
     (
         "one vote per node",
         "12:00:07.416 node_1",
@@ -212,81 +225,86 @@ const FALSE: [(&str, &str, &str, &str); 9] = [
 ];
 
 #[test]
-fn a_false_line_breaks_its_property_and_is_shown_with_the_line_that_it_contradicts() {
-    for (property, old, new, earlier) in FALSE {
-        let text = story().replacen(old, new, 1);
+fn violation_shows_property_and_conflicting_lines() {
+    for (property, old, new, earlier) in VIOLATIONS {
+        let text = valid_log().replacen(old, new, 1);
         let line = new.lines().next().unwrap_or_default();
-        let end = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
-        let report = reports(&marked(&text), 1, &[&format!("\nFAIL  {property}"), end]);
-        let place = |wanted: &&str| {
-            let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(wanted)).unwrap();
+        let summary = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
+        let report = assert_report(&marked(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
+        let expected_quote = |part: &&str| {
+            let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(part)).unwrap();
             format!("        (stdin):{number}  {line}")
         };
         let quoted = report.lines().skip_while(|line| !line.starts_with("FAIL")).skip(1);
         let quoted: Vec<&str> = quoted.take_while(|line| line.starts_with("        ")).collect();
-        let lines = [earlier, line].iter().filter(|line| !line.is_empty()).map(place).collect::<Vec<_>>();
-        assert_eq!(quoted, lines, "{report}");
+        let expected = [earlier, line].iter().filter(|line| !line.is_empty()).map(expected_quote).collect::<Vec<_>>();
+        assert_eq!(quoted, expected, "{report}");
     }
 }
 
 /// By a restart, and because a leader was elected without it.
 #[test]
-fn a_lost_committed_entry() {
-    let text = story().replace(&format!("log through 2@1 sum={}", sum(2)), &format!("log through 1@1 sum={}", sum(1)));
+fn committed_entry_lost_in_restart_fails() {
+    let text = valid_log()
+        .replace(&format!("log through 2@1 sum={}", checksum(2)), &format!("log through 1@1 sum={}", checksum(1)));
     let text =
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
     let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
-    reports(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
-    let text: String =
-        story().split_inclusive('\n').filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1")).collect();
+    assert_report(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
+    let text: String = valid_log()
+        .split_inclusive('\n')
+        .filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1"))
+        .collect();
     let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
     let text = text.replace("REPLICATED 2@1 on node_2", "REPLICATED 2@1 on node_3");
     let text = text.replace("3@2 no-op", "2@2 no-op").replace("1@1..3@2", "1@1..2@2");
-    reports(&marked(&text), 1, &["FAIL  a new leader has all committed entries"]);
+    assert_report(&marked(&text), 1, &["FAIL  a new leader has all committed entries"]);
 }
 
 /// After a contradiction each other property still gets its own verdict.
 #[test]
-fn a_line_that_contradicts_several_properties() {
+fn one_line_can_violate_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
-    let text = story().replacen("12:00:16.003 node_2", line, 1);
-    let own = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
-    let end = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
-    let report = reports(&marked(&text), 1, &[own, "(and 2 more)", "Each FAIL shows the first", end]);
+    let text = valid_log().replacen("12:00:16.003 node_2", line, 1);
+    let self_contradiction = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
+    let summary = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
+    let report =
+        assert_report(&marked(&text), 1, &[self_contradiction, "(and 2 more)", "Each FAIL shows the first", summary]);
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }
 
 #[test]
-fn what_is_missing_or_changed_is_named_with_its_place() {
-    let all = marked(&story());
+fn missing_or_altered_lines_are_reported_with_location() {
+    let full_log = marked(&valid_log());
     // One node alone, from the middle on, cut off at its end.
-    let late: String = all.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
-    let late = late[late.find("12:00:08").unwrap()..].trim_end();
-    let holes = [
+    let partial_log: String = full_log.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
+    let partial_log = partial_log[partial_log.find("12:00:08").unwrap()..].trim_end();
+    let expected = [
         "hole  lines 1 to 7 of node_2 are missing before (stdin):1\n",
         "hole  no log output from node_1, node_3: ",
         "not seen  all appended entries are on all nodes: no log output from 2 of 3 nodes",
     ];
-    reports(&late[..late.len() - 15], 3, &holes);
-    let changed = all.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
-    reports(&changed, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
+    assert_report(&partial_log[..partial_log.len() - 15], 3, &expected);
+    let altered_log = full_log.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
+    assert_report(&altered_log, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
     // The lines in the manual are a part of one real run.
-    let manual = reports(
+    let report = assert_report(
         include_str!("../../../client/docs/log.md"),
         3,
         &["10 lines of node_1, node_2, node_3", "lines from other programs skipped: "],
     );
-    assert!(!manual.contains("may have been altered"), "{manual}");
+    assert!(!report.contains("may have been altered"), "{report}");
 }
 
 #[test]
-fn wrong_usage_and_nothing_to_judge() {
-    let temporary = TempDir::new();
-    let log = temporary.path().join("log").display().to_string();
-    fs::write(&log, story()).unwrap();
-    let story = story();
-    let (one_line, ten_nodes) = (story.replace('\n', " "), story.lines().next().unwrap().replace("of 3", "of 10"));
-    for (arguments, input, why) in [
+fn invalid_arguments_or_input_are_rejected() {
+    let dir = TempDir::new();
+    let log = dir.path().join("log").display().to_string();
+    fs::write(&log, valid_log()).unwrap();
+    let valid_log = valid_log();
+    let (one_line, ten_nodes) =
+        (valid_log.replace('\n', " "), valid_log.lines().next().unwrap().replace("of 3", "of 10"));
+    for (arguments, input, expected_error) in [
         (&[][..], "", "verify expects files with log output, or - for standard input"),
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
@@ -299,35 +317,39 @@ fn wrong_usage_and_nothing_to_judge() {
         (&["-"], "GIF89a", "an image"),
         (&["-"], "%PDF-1.4", "a PDF"),
     ] {
-        let (code, report, errors) = verify(arguments, input);
-        assert_eq!((code, &*report, errors.lines().count()), (Some(2), "", 1), "{errors}");
-        assert!(errors.contains(why), "{errors}");
+        let (code, report, stderr) = verify(arguments, input);
+        assert_eq!((code, &*report, stderr.lines().count()), (Some(2), "", 1), "{stderr}");
+        assert!(stderr.contains(expected_error), "{stderr}");
     }
     // The same log twice is one log.
-    let (code, report, _) = verify(&[&log, "-"], &story);
+    let (code, report, _) = verify(&[&log, "-"], &valid_log);
     assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
 }
 
 /// The verdict of several runs in one file is that of the worst.
 #[test]
-fn several_runs() {
-    let later = marked(&story().replace(" 000000000000000", " 100000000000000"));
-    let end = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
-    reports(&(marked(&story()) + &later), 0, &["2 runs, the second from (stdin):52: ", end]);
-    let wrong = story()
+fn file_with_several_runs_gets_worst_verdict() {
+    let second_run = marked(&valid_log().replace(" 000000000000000", " 100000000000000"));
+    let summary = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
+    assert_report(&(marked(&valid_log()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
+    let faulty_run = valid_log()
         .replace("node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"", "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 6\"");
-    reports(&(marked(&wrong) + &later), 1, &["\n-: FAIL: of 2 runs 1 pass, 1 fail, 0 are incomplete\n"]);
+    assert_report(
+        &(marked(&faulty_run) + &second_run),
+        1,
+        &["\n-: FAIL: of 2 runs 1 pass, 1 fail, 0 are incomplete\n"],
+    );
 }
 
 /// `client watch > run.log` may start and end at any line.
 #[test]
-fn a_part_of_a_run_is_one_run() {
+fn excerpt_of_run_counts_as_one_run() {
     let count_runs = |files: &[&str]| {
         let mut reader = LogReader::new();
         files.iter().for_each(|text| reader.read("run.log", text.as_bytes()).unwrap());
         reader.finish().split().len()
     };
-    let other = marked(&story());
+    let other_run = marked(&valid_log());
     for log in [include_str!("../logs/lab.log"), include_str!("../logs/five-nodes.log")] {
         let lines: Vec<&str> = log.split_inclusive('\n').collect();
         for length in [20, 50, 120] {
@@ -335,8 +357,12 @@ fn a_part_of_a_run_is_one_run() {
                 assert_eq!(count_runs(&[&part]), 1, "{part}");
             }
         }
-        for late in [lines[40..].concat(), lines[30..45].concat()] {
-            assert_eq!([count_runs(&[&other, &late]), count_runs(&[&late, &other])], [2, 2], "{late}");
+        for partial_log in [lines[40..].concat(), lines[30..45].concat()] {
+            assert_eq!(
+                [count_runs(&[&other_run, &partial_log]), count_runs(&[&partial_log, &other_run])],
+                [2, 2],
+                "{partial_log}"
+            );
         }
     }
 }

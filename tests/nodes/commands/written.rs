@@ -8,7 +8,7 @@ use crate::common::played::{client, done_with_path, failed, nobody};
 
 const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
 /// How the pages of cbf6e5b and 4624594 begin.
-const PAGES: [&str; 2] = [
+const OLD_PAGE_PREFIXES: [&str; 2] = [
     "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
      <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
      <title>raft-lab: node_1, 12:00:01.000 to 12:00:01.000</title>\n",
@@ -21,13 +21,13 @@ const PAGES: [&str; 2] = [
 /// The shell gives the first name to the flag: `--csv node_*.py`.
 #[test]
 #[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
-fn what_another_has_written_stays() {
+fn output_flags_do_not_overwrite_unrelated_files() {
     let dir = TempDir::new();
-    let (place, folder) = (dir.path().join("split-vote"), dir.path().display().to_string());
-    fs::create_dir(&place).unwrap();
-    let file = place.join("node_2.log").display().to_string();
-    let nobody = nobody();
-    for text in [
+    let (scenario_dir, keep_dir) = (dir.path().join("split-vote"), dir.path().display().to_string());
+    fs::create_dir(&scenario_dir).unwrap();
+    let file = scenario_dir.join("node_2.log").display().to_string();
+    let address = nobody();
+    for contents in [
         "def is_leader():\n",
         "\n",
         "node_1  | 12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n",
@@ -37,46 +37,46 @@ fn what_another_has_written_stays() {
         "file,starts,ok,findings\nnode_A.py,ok,1,asked her\n",
         "file,starts,ok,findings,points\r\nnode_A.py,ok,1,,7\r\n",
     ] {
-        fs::write(&file, text).unwrap();
+        fs::write(&file, contents).unwrap();
         for (flag, arguments) in [
             ("--html", &["columns", "--html", &file, "run_2.log"][..]),
             #[cfg(unix)] // the exam does not run on Windows
             ("--csv", &["exam", "--csv", &file, "node_B.py"]),
             ("--history", &["bench", "--history", &file]),
-            ("--keep", &["scenario", "split-vote", "--keep", &folder]),
+            ("--keep", &["scenario", "split-vote", "--keep", &keep_dir]),
         ] {
-            failed(&client(&[&nobody], arguments), 2, &[flag, "node_2.log exists and is not "]);
-            assert_eq!(fs::read_to_string(&file).unwrap(), text, "{flag}");
+            failed(&client(&[&address], arguments), 2, &[flag, "node_2.log exists and is not "]);
+            assert_eq!(fs::read_to_string(&file).unwrap(), contents, "{flag}");
         }
     }
-    failed(&client(&[], &["columns", "--html", &folder, "run_2.log"]), 2, &["--html: ", " is a folder"]);
+    failed(&client(&[], &["columns", "--html", &keep_dir, "run_2.log"]), 2, &["--html: ", " is a folder"]);
 }
 
 #[test]
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
-fn two_exams_do_not_write_one_table() {
+fn exam_rejects_csv_file_locked_by_another_process() {
     let dir = TempDir::new();
     let file = dir.path().join("grades.csv").display().to_string();
     fs::write(&file, "").unwrap();
-    let other = fs::File::open(&file).unwrap();
-    other.lock().unwrap();
+    let locked_file = fs::File::open(&file).unwrap();
+    locked_file.lock().unwrap();
     failed(&client(&[], &["exam", "--csv", &file, "node_B.py"]), 2, &["--csv", "is being written by another process"]);
 }
 
 #[test]
-fn an_older_output_is_replaced_when_the_new_one_is_whole() {
+fn old_html_file_is_replaced_only_on_success() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (log, nothing, page) = (path("run.log"), path("nothing"), path("run.html"));
+    let (log, not_a_log, page) = (path("run.log"), path("nothing"), path("run.html"));
     fs::write(&log, LOG).unwrap();
-    fs::write(&nothing, "no line\n").unwrap();
-    for old in PAGES.into_iter().chain([""]) {
+    fs::write(&not_a_log, "no line\n").unwrap();
+    for old in OLD_PAGE_PREFIXES.into_iter().chain([""]) {
         fs::write(&page, old).unwrap();
-        failed(&client(&[], &["columns", &nothing, "--html", &page]), 1, &["no log lines"]);
+        failed(&client(&[], &["columns", &not_a_log, "--html", &page]), 1, &["no log lines"]);
         assert_eq!(fs::read_to_string(&page).unwrap(), old, "nothing was written");
         for _ in 0..2 {
-            let said = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
-            done_with_path(&client(&[], &["columns", &log, "--html", &page]), &said);
+            let expected = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
+            done_with_path(&client(&[], &["columns", &log, "--html", &page]), &expected);
             let new = fs::read_to_string(&page).unwrap();
             assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
         }
@@ -86,7 +86,7 @@ fn an_older_output_is_replaced_when_the_new_one_is_whole() {
 
 #[test]
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
-fn an_older_table_stays_if_nothing_is_judged() {
+fn old_csv_file_is_kept_if_exam_cannot_run() {
     let dir = TempDir::new();
     let [log, table, pages] =
         ["run.log", "grades.csv", "pages"].map(|name| dir.path().join(name).display().to_string());

@@ -12,22 +12,22 @@ use raft_lab::wire::client::{Answer, ErrorCode};
 use super::Connection;
 
 /// It waits no longer than this for a silent node.
-const PATIENCE: Duration = Duration::from_secs(3);
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct Appender {
     nodes: Vec<SocketAddr>,
     /// The node to ask.
-    at: usize,
+    current: usize,
     connection: Option<Connection>,
     session: String,
     /// How many writes it has begun.
-    writes: u64,
+    last_sequence: u64,
 }
 
 impl Appender {
     /// A client that begins with the node at `first`, from 0.
     pub fn new(nodes: Vec<SocketAddr>, first: usize) -> Appender {
-        Appender { at: first % nodes.len(), nodes, connection: None, session: String::new(), writes: 0 }
+        Appender { current: first % nodes.len(), nodes, connection: None, session: String::new(), last_sequence: 0 }
     }
 
     /// Appends a string exactly once. The error names a forbidden answer, or says that the deadline has passed.
@@ -36,24 +36,24 @@ impl Appender {
     }
 
     /// The same for any change, whose session and number come after its first word.
-    pub fn write(&mut self, word: &str, rest: &str, deadline: Instant) -> Result<EntryId, String> {
+    pub fn write(&mut self, verb: &str, arguments: &str, deadline: Instant) -> Result<EntryId, String> {
         if self.session.is_empty() {
-            let answer = self.ask_until("session", deadline)?;
+            let answer = self.request_with_retries("session", deadline)?;
             let Answer::Session(session) = answer else { return Err(format!("session: {answer:?}")) };
             self.session = session.to_string();
         }
-        self.writes += 1;
-        let request = format!("{word} {} {} {rest}", self.session, self.writes);
-        match self.ask_until(&request, deadline)? {
+        self.last_sequence += 1;
+        let request = format!("{verb} {} {} {arguments}", self.session, self.last_sequence);
+        match self.request_with_retries(&request, deadline)? {
             Answer::Appended(id) => Ok(id),
             other => Err(format!("{request} was answered with {other:?}")),
         }
     }
 
     /// Asks one node after the other, until the answer is certain.
-    fn ask_until(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
+    fn request_with_retries(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
         loop {
-            let next = match self.ask(request) {
+            let next = match self.try_request(request) {
                 Some(Answer::Redirect { address, .. }) => {
                     self.nodes.iter().position(|node| node.to_string() == address)
                 }
@@ -71,15 +71,15 @@ impl Appender {
                 thread::sleep(Duration::from_millis(20));
             }
             self.connection = None;
-            self.at = next.unwrap_or((self.at + 1) % self.nodes.len());
+            self.current = next.unwrap_or((self.current + 1) % self.nodes.len());
         }
     }
 
     /// One request and its answer, if there is one.
-    fn ask(&mut self, request: &str) -> Option<Answer> {
+    fn try_request(&mut self, request: &str) -> Option<Answer> {
         if self.connection.is_none() {
-            let connection = Connection::open(self.nodes[self.at]).ok()?;
-            connection.stream.set_read_timeout(Some(PATIENCE)).ok()?;
+            let connection = Connection::open(self.nodes[self.current]).ok()?;
+            connection.stream.set_read_timeout(Some(READ_TIMEOUT)).ok()?;
             self.connection = Some(connection);
         }
         let connection = self.connection.as_mut()?;

@@ -13,7 +13,7 @@ use super::web::json::Json;
 use super::web::member;
 use super::{PATIENCE, TempDir, free_port, temp_variables};
 
-const ARGUMENTS: [&str; 7] = [
+const CHROMIUM_FLAGS: [&str; 7] = [
     "--remote-debugging-pipe",
     "--headless=new",
     "--no-sandbox",
@@ -44,7 +44,7 @@ pub struct Browser {
     driver: Child,
     port: u16,
     /// The connection to the driver, for the next request.
-    kept: Cell<Option<BufReader<TcpStream>>>,
+    idle_connection: Cell<Option<BufReader<TcpStream>>>,
     session: String,
     /// What the browser writes.
     dir: TempDir,
@@ -57,43 +57,44 @@ impl Browser {
         let mut command = driver_command(port);
         command.envs(temp_variables(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut browser = Browser { driver, port, kept: Cell::default(), session: String::new(), dir };
+        let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
         let deadline = Instant::now() + PATIENCE;
-        while let Err(why) = browser.exchange("GET", "/status", "") {
-            assert!(Instant::now() < deadline, "chromedriver does not answer at port {port}: {why}");
+        while let Err(error) = browser.http_request("GET", "/status", "") {
+            assert!(Instant::now() < deadline, "chromedriver does not answer at port {port}: {error}");
             thread::sleep(Duration::from_millis(20));
         }
         // With an empty path, chromedriver finds the browser itself.
         let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
-        let options = format!(r#"{{"binary":{binary},"args":{ARGUMENTS:?}}}"#);
-        let wanted = format!(
+        let options = format!(r#"{{"binary":{binary},"args":{CHROMIUM_FLAGS:?}}}"#);
+        let capabilities = format!(
             r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}}}}}"#
         );
-        let session = browser.request("POST", "/session", &wanted);
-        browser.session = text(&member(&session, "sessionId").unwrap_or(Json::Null));
+        let session = browser.request("POST", "/session", &capabilities);
+        browser.session = to_text(&member(&session, "sessionId").unwrap_or(Json::Null));
         browser.size(1280, 720);
         browser
     }
 
     /// One request; returns the value in the answer.
     fn request(&self, method: &str, path: &str, body: &str) -> Json {
-        let answer = self.exchange(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-        let value = member(&Json::parse(&answer).unwrap_or_else(|why| panic!("{why}: {answer}")), "value");
-        let value = value.unwrap_or_else(|| panic!("no value in {answer}"));
-        assert!(member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {answer}");
+        let response = self.http_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
+        let value = member(&Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}")), "value");
+        let value = value.unwrap_or_else(|| panic!("no value in {response}"));
+        assert!(member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {response}");
         value
     }
 
-    fn exchange(&self, method: &str, path: &str, body: &str) -> io::Result<String> {
-        let kept = self
-            .kept
+    fn http_request(&self, method: &str, path: &str, body: &str) -> io::Result<String> {
+        let connection = self
+            .idle_connection
             .take()
             .map_or_else(|| TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).map(BufReader::new), Ok);
-        let mut reader = kept?;
+        let mut reader = connection?;
         reader.get_ref().set_read_timeout(Some(2 * PATIENCE))?;
         let head = format!("{method} {path} HTTP/1.1\r\nHost: localhost:{}\r\n", self.port);
-        let length = if method == "POST" { format!("Content-Length: {}\r\n", body.len()) } else { String::new() };
-        let request = format!("{head}{length}Content-Type: application/json\r\n\r\n{body}");
+        let length_header =
+            if method == "POST" { format!("Content-Length: {}\r\n", body.len()) } else { String::new() };
+        let request = format!("{head}{length_header}Content-Type: application/json\r\n\r\n{body}");
         reader.get_mut().write_all(request.as_bytes())?;
         let mut length = 0;
         loop {
@@ -106,32 +107,33 @@ impl Browser {
                 length = digits.trim().parse().map_err(io::Error::other)?;
             }
         }
-        let mut answer = vec![0; length];
-        reader.read_exact(&mut answer)?;
-        self.kept.set(Some(reader));
-        String::from_utf8(answer).map_err(io::Error::other)
+        let mut response = vec![0; length];
+        reader.read_exact(&mut response)?;
+        self.idle_connection.set(Some(reader));
+        String::from_utf8(response).map_err(io::Error::other)
     }
 
-    fn ask(&self, method: &str, path: &str, body: &str) -> Json {
+    fn session_request(&self, method: &str, path: &str, body: &str) -> Json {
         self.request(method, &format!("/session/{}{path}", self.session), body)
     }
 
     fn devtools(&self, command: &str, parameters: &str) -> Json {
-        self.ask("POST", "/goog/cdp/execute", &format!(r#"{{"cmd":"{command}","params":{parameters}}}"#))
+        self.session_request("POST", "/goog/cdp/execute", &format!(r#"{{"cmd":"{command}","params":{parameters}}}"#))
     }
 
     /// What a screen reader gets: the role and the name of all that is on the page.
     pub fn accessible(&self) -> Vec<(String, String)> {
         let tree = self.devtools("Accessibility.getFullAXTree", "{}");
         let Some(Json::Array(nodes)) = member(&tree, "nodes") else { panic!("no nodes in {tree}") };
-        let seen = nodes.iter().filter(|node| member(node, "ignored") == Some(Json::Bool(false)));
-        let value = |node: &Json, name: &str| member(&member(node, name)?, "value").map(|value| text(&value));
-        seen.map(|node| (value(node, "role").unwrap_or_default(), value(node, "name").unwrap_or_default())).collect()
+        let exposed = nodes.iter().filter(|node| member(node, "ignored") == Some(Json::Bool(false)));
+        let value = |node: &Json, name: &str| member(&member(node, name)?, "value").map(|value| to_text(&value));
+        exposed.map(|node| (value(node, "role").unwrap_or_default(), value(node, "name").unwrap_or_default())).collect()
     }
 
     pub fn size(&self, width: u32, height: u32) {
-        let shape = format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{}}}"#, width < 600);
-        self.devtools("Emulation.setDeviceMetricsOverride", &shape);
+        let metrics =
+            format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{}}}"#, width < 600);
+        self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
     /// The user's preference in a media query, like `prefers-color-scheme`.
@@ -150,9 +152,9 @@ impl Browser {
     /// From now on the page reaches no server.
     #[cfg(unix)]
     pub fn go_offline(&self) {
-        let nothing = r#"{"offline":true,"latency":0,"downloadThroughput":0,"uploadThroughput":0}"#;
+        let offline = r#"{"offline":true,"latency":0,"downloadThroughput":0,"uploadThroughput":0}"#;
         self.devtools("Network.enable", "{}");
-        self.devtools("Network.emulateNetworkConditions", nothing);
+        self.devtools("Network.emulateNetworkConditions", offline);
     }
 
     /// From now on requests for addresses that match one of these patterns fail.
@@ -181,13 +183,13 @@ impl Browser {
     }
 
     pub fn open(&self, url: &str) {
-        self.ask("POST", "/url", &Json::members([("url", Json::string(url))]).to_string());
+        self.session_request("POST", "/url", &Json::members([("url", Json::string(url))]).to_string());
     }
 
     /// Runs a function body on the page. Returns its result as text.
     pub fn run(&self, script: &str) -> String {
         let body = Json::members([("script", Json::string(script)), ("args", Json::Array(Vec::new()))]);
-        text(&self.ask("POST", "/execute/sync", &body.to_string()))
+        to_text(&self.session_request("POST", "/execute/sync", &body.to_string()))
     }
 
     /// The value of an expression, as text.
@@ -226,17 +228,21 @@ impl Browser {
             .flat_map(|key| ["keyDown", "keyUp"].map(|kind| (kind, key)))
             .map(|(kind, key)| Json::members([("type", Json::string(kind)), ("value", Json::string(key))]))
             .collect();
-        let board = Json::members([
+        let keyboard = Json::members([
             ("type", Json::string("key")),
             ("id", Json::string("keyboard")),
             ("actions", Json::Array(actions)),
         ]);
-        self.ask("POST", "/actions", &Json::members([("actions", Json::Array(vec![board]))]).to_string());
+        self.session_request(
+            "POST",
+            "/actions",
+            &Json::members([("actions", Json::Array(vec![keyboard]))]).to_string(),
+        );
     }
 
     /// The warnings and errors on the console.
     pub fn console(&self) -> Vec<String> {
-        match self.ask("POST", "/se/log", r#"{"type":"browser"}"#) {
+        match self.session_request("POST", "/se/log", r#"{"type":"browser"}"#) {
             Json::Array(entries) => {
                 entries.iter().map(ToString::to_string).filter(|entry| !entry.contains("\"INFO\"")).collect()
             }
@@ -251,7 +257,7 @@ impl Browser {
 }
 
 /// A string as it is, anything else as JSON.
-fn text(value: &Json) -> String {
+fn to_text(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
         other => other.to_string(),
@@ -260,7 +266,7 @@ fn text(value: &Json) -> String {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let _ = self.exchange("DELETE", &format!("/session/{}", self.session), "");
+        let _ = self.http_request("DELETE", &format!("/session/{}", self.session), "");
         drop(self.driver.stdin.take());
         #[cfg(windows)]
         let _ = self.driver.kill();

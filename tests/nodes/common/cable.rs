@@ -8,8 +8,8 @@ use std::thread;
 
 pub struct Cable {
     port: u16,
-    whole: Arc<AtomicBool>,
-    ends: Arc<Mutex<Vec<TcpStream>>>,
+    is_up: Arc<AtomicBool>,
+    sockets: Arc<Mutex<Vec<TcpStream>>>,
     /// The traffic to the server, and from it.
     traffic: [Arc<Traffic>; 2],
 }
@@ -24,18 +24,22 @@ impl Cable {
     pub fn to(server: SocketAddr) -> Cable {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let cable =
-            Cable { port, whole: Arc::new(AtomicBool::new(true)), ends: Arc::default(), traffic: Default::default() };
-        let (whole, ends, traffic) = (cable.whole.clone(), cable.ends.clone(), cable.traffic.clone());
+        let proxy = Cable {
+            port,
+            is_up: Arc::new(AtomicBool::new(true)),
+            sockets: Arc::default(),
+            traffic: Default::default(),
+        };
+        let (is_up, sockets, traffic) = (proxy.is_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
         thread::spawn(move || {
-            for caller in listener.incoming().flatten() {
+            for client in listener.incoming().flatten() {
                 // Under this lock, so that a cut reaches every connection.
-                let mut ends = ends.lock().unwrap();
-                if !whole.load(Ordering::SeqCst) {
+                let mut sockets = sockets.lock().unwrap();
+                if !is_up.load(Ordering::SeqCst) {
                     continue;
                 }
                 let Ok(server) = TcpStream::connect(server) else { continue };
-                for ((from, to), traffic) in [(&caller, &server), (&server, &caller)].into_iter().zip(traffic.clone()) {
+                for ((from, to), traffic) in [(&client, &server), (&server, &client)].into_iter().zip(traffic.clone()) {
                     let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
                     thread::spawn(move || {
                         let mut buffer = [0; 8192];
@@ -48,10 +52,10 @@ impl Cable {
                         let _ = to.shutdown(Shutdown::Write);
                     });
                 }
-                ends.extend([caller, server]);
+                sockets.extend([client, server]);
             }
         });
-        cable
+        proxy
     }
 
     pub fn address(&self) -> String {
@@ -73,14 +77,14 @@ impl Cable {
 
     /// Ends all connections; new ones are closed at once.
     pub fn cut(&self) {
-        let mut ends = self.ends.lock().unwrap();
-        self.whole.store(false, Ordering::SeqCst);
-        for end in ends.drain(..) {
-            let _ = end.shutdown(Shutdown::Both);
+        let mut sockets = self.sockets.lock().unwrap();
+        self.is_up.store(false, Ordering::SeqCst);
+        for socket in sockets.drain(..) {
+            let _ = socket.shutdown(Shutdown::Both);
         }
     }
 
     pub fn mend(&self) {
-        self.whole.store(true, Ordering::SeqCst);
+        self.is_up.store(true, Ordering::SeqCst);
     }
 }

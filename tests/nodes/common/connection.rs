@@ -49,9 +49,9 @@ impl Connection {
 /// socket must not be used again after a timeout.
 pub fn while_trickling<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
-        let (_reading, done) = channel::<()>();
+        let (_stop_on_drop, stopped) = channel::<()>();
         scope.spawn(move || {
-            while done.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok() {}
+            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok() {}
         });
         read()
     })

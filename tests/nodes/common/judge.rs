@@ -31,34 +31,34 @@ impl Lab {
     }
 
     /// How many events of a node satisfy a condition.
-    pub fn count(&self, node: usize, is: impl Fn(&Event) -> bool) -> usize {
-        self.events(node).iter().filter(|event| is(event)).count()
+    pub fn count(&self, node: usize, predicate: impl Fn(&Event) -> bool) -> usize {
+        self.events(node).iter().filter(|event| predicate(event)).count()
     }
 
     /// The events of all nodes in the order of their times, each node's in its own order.
     pub fn all_events(&self) -> Vec<Event> {
         let mut all = Vec::new();
         for node in 1..=self.size() {
-            let (mut last, mut midnights) = (Duration::ZERO, Duration::ZERO);
+            let (mut latest_time, mut day_offset) = (Duration::ZERO, Duration::ZERO);
             for event in self.events(node) {
-                if event.at + DAY / 2 + midnights < last {
-                    midnights += DAY;
+                if event.at + DAY / 2 + day_offset < latest_time {
+                    day_offset += DAY;
                 }
-                last = last.max(event.at + midnights);
-                all.push((last, event));
+                latest_time = latest_time.max(event.at + day_offset);
+                all.push((latest_time, event));
             }
         }
-        all.sort_by_key(|(at, _)| *at);
+        all.sort_by_key(|(time, _)| *time);
         all.into_iter().map(|(_, event)| event).collect()
     }
 
     /// What the lines of all nodes contradict.
     pub fn violations(&self) -> Vec<Violation> {
         let mut audit = Audit::new();
-        let mut wrong: Vec<Violation> =
+        let mut violations: Vec<Violation> =
             self.all_events().into_iter().flat_map(|event| audit.observe(&Arc::new(event))).collect();
-        wrong.extend(audit.finish());
-        wrong
+        violations.extend(audit.finish());
+        violations
     }
 
     /// Fails the test if the lines contradict Raft's properties, or their own roles.
@@ -74,8 +74,8 @@ impl Lab {
 
     /// The leader of each term, in the order of the terms. Fails the test if a term has two.
     pub fn leaders(&self) -> Vec<(Term, NodeId)> {
-        let elected = self.all_events().into_iter().filter(won);
-        let mut leaders: Vec<(Term, NodeId)> = elected.map(|event| (event.term, event.node)).collect();
+        let wins = self.all_events().into_iter().filter(won);
+        let mut leaders: Vec<(Term, NodeId)> = wins.map(|event| (event.term, event.node)).collect();
         leaders.sort();
         if let Some(pair) = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             self.fail(&format!("two leaders of one term: {pair:?}"));

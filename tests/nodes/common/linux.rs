@@ -7,16 +7,16 @@ use super::{Lab, lock, program, started_by};
 
 /// A node's command under a limit that a shell sets first, like `ulimit -n 200`.
 pub fn limited(command: &Command, limit: &str) -> Command {
-    let line = format!("{limit}; exec {} \"$@\"", program("node"));
-    started_by("sh", &["-c", &line, "node"], command)
+    let script = format!("{limit}; exec {} \"$@\"", program("node"));
+    started_by("sh", &["-c", &script, "node"], command)
 }
 
 /// Builds the `preload.rs` in this folder of the tests as a library for `LD_PRELOAD`.
-pub fn preload(folder: &str, library: &Path) {
-    let source = format!("{}/tests/nodes/{folder}/preload.rs", env!("CARGO_MANIFEST_DIR"));
-    let built =
+pub fn preload(dir: &str, library: &Path) {
+    let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
+    let status =
         Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(library).status();
-    assert!(built.is_ok_and(|status| status.success()), "rustc cannot build {source}");
+    assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
 }
 
 /// A number from `/proc/PID/status`: `VmRSS` and `VmHWM` in KiB, `Threads`.

@@ -155,9 +155,9 @@ impl Lab {
     /// timeout of node 3 has a range of ten minutes. With equal ranges, both would in about one run of a hundred.
     pub fn start_without_ties() -> Lab {
         let mut lab = Lab::prepare(3, &PATIENT);
-        let mut third = lab.command(3);
-        third.env("ELECTION_TIMEOUT_MS", "4000-600000");
-        lab.start_as(3, third);
+        let mut third_command = lab.command(3);
+        third_command.env("ELECTION_TIMEOUT_MS", "4000-600000");
+        lab.start_as(3, third_command);
         [2, 1].into_iter().for_each(|node| lab.start_node(node));
         lab.start_election(1);
         lab
@@ -172,28 +172,29 @@ impl Lab {
     pub fn start_election(&self, node: usize) {
         let running = self.running();
         self.wait_until("a node reaches the others", || {
-            let up = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
-            (up + 1 == running.len()).then_some(())
+            let connected = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
+            (connected + 1 == running.len()).then_some(())
         });
-        let obeys = self.settings.iter().rfind(|(name, _)| name == "FAULTS").is_some_and(|(_, value)| value == "on");
-        if obeys && self.leader().is_none() {
+        let faults_enabled =
+            self.settings.iter().rfind(|(name, _)| name == "FAULTS").is_some_and(|(_, value)| value == "on");
+        if faults_enabled && self.leader().is_none() {
             let _ = self.fault(node, "timeout");
         }
     }
 
     /// A cluster without a running node.
     pub fn prepare(size: usize, settings: &[(&str, &str)]) -> Lab {
-        let node =
+        let new_node =
             || Node { process: None, lines: Arc::default(), errors: Arc::default(), paused: AtomicBool::new(false) };
         Lab {
-            nodes: (0..size).map(|_| node()).collect(),
+            nodes: (0..size).map(|_| new_node()).collect(),
             ports: (0..size).map(|_| free_port()).collect(),
             dir: TempDir::new(),
             settings: [("FAULTS", "on")]
                 .iter()
                 .chain(&TIMERS)
                 .chain(settings)
-                .map(|(k, v)| (k.to_string(), v.to_string()))
+                .map(|(key, value)| (key.to_string(), value.to_string()))
                 .collect(),
         }
     }
@@ -246,12 +247,12 @@ impl Lab {
     /// The same with the test's own command.
     pub fn start_as(&mut self, node: usize, mut command: Command) {
         let mut child = command.spawn().unwrap_or_else(|error| panic!("start node {node}: {error}"));
-        let place = &mut self.nodes[node - 1];
-        assert!(place.process.is_none(), "node {node} runs already");
+        let state = &mut self.nodes[node - 1];
+        assert!(state.process.is_none(), "node {node} runs already");
         let mut readers = Vec::new();
-        readers.extend(child.stdout.take().map(|stdout| collect(stdout, &place.lines)));
-        readers.extend(child.stderr.take().map(|stderr| collect(stderr, &place.errors)));
-        place.process = Some(Process { stdin: child.stdin.take(), child, readers });
+        readers.extend(child.stdout.take().map(|stdout| collect_lines(stdout, &state.lines)));
+        readers.extend(child.stderr.take().map(|stderr| collect_lines(stderr, &state.errors)));
+        state.process = Some(Process { stdin: child.stdin.take(), child, readers });
     }
 
     /// `kill -9`; waits until the process is gone and its last line has been read.
@@ -373,8 +374,8 @@ impl Lab {
     /// The leader of the newest term, as the nodes themselves see it.
     pub fn leader(&self) -> Option<usize> {
         let statuses: Vec<NodeStatus> = self.running().into_iter().filter_map(|node| self.status(node)).collect();
-        let newest = statuses.iter().map(|status| status.term).max()?;
-        let leader = statuses.iter().find(|status| status.term == newest && status.role == Role::Leader)?;
+        let newest_term = statuses.iter().map(|status| status.term).max()?;
+        let leader = statuses.iter().find(|status| status.term == newest_term && status.role == Role::Leader)?;
         Some(leader.node.0 as usize)
     }
 
@@ -387,8 +388,8 @@ impl Lab {
     pub fn wait_for_trust(&self) {
         let trusts_all = |node| {
             let status = self.status(node);
-            status.is_some_and(|one| {
-                one.untrusted.is_some_and(|all| all.is_empty()) && one.peers.iter().all(|(_, up)| *up)
+            status.is_some_and(|status| {
+                status.untrusted.is_some_and(|untrusted| untrusted.is_empty()) && status.peers.iter().all(|(_, up)| *up)
             })
         };
         self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all).then_some(()));
@@ -396,12 +397,12 @@ impl Lab {
 
     /// Readmits a node that has lost its disk.
     pub fn readmit(&self, node: usize) {
-        let mut may_be_done = false;
+        let mut may_have_succeeded = false;
         self.wait_until("it is readmitted", || {
             let answer = self.ask(self.leader()?, &format!("readmit node_{node}")).ok()?;
             let answer = answer.first()?;
-            may_be_done |= answer.starts_with("unknown ");
-            (answer.starts_with("ok ") || may_be_done && answer.starts_with("error not-refused ")).then_some(())
+            may_have_succeeded |= answer.starts_with("unknown ");
+            (answer.starts_with("ok ") || may_have_succeeded && answer.starts_with("error not-refused ")).then_some(())
         });
     }
 
@@ -410,20 +411,20 @@ impl Lab {
         self.wait_until("a majority follows a leader", || {
             let leader = self.leader()?;
             let statuses = self.running().into_iter().filter_map(|node| self.status(node));
-            let followed = statuses.filter_map(|status| status.leader);
-            (followed.filter(|node| node.0 as usize == leader).count() > self.size() / 2).then_some(leader)
+            let reported_leaders = statuses.filter_map(|status| status.leader);
+            (reported_leaders.filter(|node| node.0 as usize == leader).count() > self.size() / 2).then_some(leader)
         })
     }
 
     /// Tries again and again until there is a result; fails the test, with all logs, after [`PATIENCE`].
-    pub fn wait_until<T>(&self, what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    pub fn wait_until<T>(&self, description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(result) = attempt() {
                 return result;
             }
             if Instant::now() > deadline {
-                self.fail(&format!("waited {} s in vain: {what}", PATIENCE.as_secs()));
+                self.fail(&format!("waited {} s in vain: {description}", PATIENCE.as_secs()));
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -462,14 +463,16 @@ impl Lab {
     /// Waits until all running nodes have applied the same entries, and returns the strings.
     pub fn wait_for_equal_logs(&self) -> Vec<String> {
         self.wait_until("all nodes have the same log", || {
-            let applied: Option<Vec<NodeStatus>> = self.running().into_iter().map(|node| self.status(node)).collect();
-            let applied = applied?;
-            let first = applied.first()?;
-            let equal = applied.iter().all(|status| status.applied == first.last.index && status.last == first.last);
-            if !equal {
+            let statuses: Option<Vec<NodeStatus>> = self.running().into_iter().map(|node| self.status(node)).collect();
+            let statuses = statuses?;
+            let first = statuses.first()?;
+            let is_equal =
+                statuses.iter().all(|status| status.applied == first.last.index && status.last == first.last);
+            if !is_equal {
                 return None;
             }
-            let logs: Option<Vec<Vec<String>>> = applied.iter().map(|s| self.log(s.node.0 as usize)).collect();
+            let logs: Option<Vec<Vec<String>>> =
+                statuses.iter().map(|status| self.log(status.node.0 as usize)).collect();
             let mut logs = logs?;
             let last = logs.pop()?;
             logs.iter().all(|log| *log == last).then_some(last)
@@ -477,20 +480,20 @@ impl Lab {
     }
 
     /// Fails the test, with the end of all nodes' output.
-    pub fn fail(&self, why: &str) -> ! {
-        panic!("{why}\n{}", self.story());
+    pub fn fail(&self, message: &str) -> ! {
+        panic!("{message}\n{}", self.story());
     }
 
     /// The end of all nodes' logs as one, in the order of their times, without heartbeats. (A test that fails leaves
     /// the whole in `all.log`.)
     pub fn story(&self) -> String {
-        const LINES: usize = 300;
-        let all = self.whole_story();
-        let lines: Vec<&str> = all.lines().filter(|line| !line.contains(" HEARTBEAT ")).collect();
-        lines[lines.len().saturating_sub(LINES)..].join("\n")
+        const MAX_LINES: usize = 300;
+        let output = self.merged_output();
+        let lines: Vec<&str> = output.lines().filter(|line| !line.contains(" HEARTBEAT ")).collect();
+        lines[lines.len().saturating_sub(MAX_LINES)..].join("\n")
     }
 
-    fn whole_story(&self) -> String {
+    fn merged_output(&self) -> String {
         let mut lines: Vec<String> = (1..=self.size()).flat_map(|node| self.lines(node)).collect();
         lines.sort();
         for node in 1..=self.size() {
@@ -505,12 +508,12 @@ impl Drop for Lab {
         (1..=self.size()).for_each(|node| self.kill(node));
         if thread::panicking() {
             // Beside the data, which stays too.
-            let _ = std::fs::write(self.dir.path().join("all.log"), self.whole_story());
+            let _ = std::fs::write(self.dir.path().join("all.log"), self.merged_output());
         }
     }
 }
 
-fn collect(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<String>>>) -> JoinHandle<()> {
+fn collect_lines(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<String>>>) -> JoinHandle<()> {
     let lines = lines.clone();
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
@@ -520,5 +523,5 @@ fn collect(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<String>>>) 
 }
 
 fn lock(lines: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
-    lines.lock().unwrap_or_else(|e| e.into_inner())
+    lines.lock().unwrap_or_else(|error| error.into_inner())
 }

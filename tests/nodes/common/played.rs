@@ -30,35 +30,37 @@ pub fn say(text: &str) -> Reply {
 /// the same, since the time decides whether the client asks it.
 pub struct Played {
     pub address: String,
-    heard: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
     is_dropped: Arc<AtomicBool>,
 }
 
 impl Played {
-    pub fn new(script: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
+    pub fn new(handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let heard = Arc::new(Mutex::new(Vec::new()));
-        let script = Arc::new(Mutex::new(script));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let handler = Arc::new(Mutex::new(handler));
         let is_dropped = Arc::new(AtomicBool::new(false));
-        let (noted, must_end) = (heard.clone(), is_dropped.clone());
+        let (received, should_stop) = (requests.clone(), is_dropped.clone());
         thread::spawn(move || {
-            for stream in listener.incoming().take_while(|_| !must_end.load(Ordering::SeqCst)).flatten() {
-                let (noted, script) = (noted.clone(), script.clone());
-                thread::spawn(move || answer(&stream, &noted, &mut |line| (script.lock().unwrap())(line)));
+            for stream in listener.incoming().take_while(|_| !should_stop.load(Ordering::SeqCst)).flatten() {
+                let (received, handler) = (received.clone(), handler.clone());
+                thread::spawn(move || {
+                    serve_connection(&stream, &received, &mut |line| (handler.lock().unwrap())(line))
+                });
             }
         });
-        Played { address, heard, is_dropped }
+        Played { address, requests, is_dropped }
     }
 
     /// The same, with this answer to each question for its status.
-    pub fn with(status: &str, mut script: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
+    pub fn with(status: &str, mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
         let status = status.to_string();
-        Played::new(move |line| if line == "status" { say(&status) } else { script(line) })
+        Played::new(move |line| if line == "status" { say(&status) } else { handler(line) })
     }
 
     pub fn heard(&self) -> Vec<String> {
-        self.heard.lock().unwrap().clone()
+        self.requests.lock().unwrap().clone()
     }
 
     pub fn appends(&self) -> Vec<String> {
@@ -75,13 +77,13 @@ impl Drop for Played {
     }
 }
 
-fn answer(stream: &TcpStream, noted: &Mutex<Vec<String>>, script: &mut dyn FnMut(&str) -> Reply) {
+fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: &mut dyn FnMut(&str) -> Reply) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         let reply = if line == "disk" {
             say("disk syncing=0.0")
         } else {
-            noted.lock().unwrap().push(line.clone());
-            script(&line)
+            received.lock().unwrap().push(line.clone());
+            handler(&line)
         };
         match reply {
             Reply::Say(text) => {
@@ -98,12 +100,12 @@ fn answer(stream: &TcpStream, noted: &Mutex<Vec<String>>, script: &mut dyn FnMut
 
 /// A leader that appends every string, from index 2 on.
 pub fn leader() -> Played {
-    let mut last = 1;
+    let mut last_index = 1;
     Played::with(STATUS_1, move |line| match line.split(' ').next() {
         Some("session") => Reply::Say(SESSION.to_string()),
         Some("append") => {
-            last += 1;
-            say(&format!("ok {last}@1"))
+            last_index += 1;
+            say(&format!("ok {last_index}@1"))
         }
         _ => Reply::Close,
     })
@@ -114,14 +116,14 @@ pub fn nobody() -> String {
     format!("127.0.0.1:{}", free_port())
 }
 
-pub fn command(places: &[&str], arguments: &[&str]) -> Command {
+pub fn command(addresses: &[&str], arguments: &[&str]) -> Command {
     let mut command = clean_command(program("client"));
-    command.env("CLUSTER", places.join(",")).args(arguments).stdin(Stdio::null());
+    command.env("CLUSTER", addresses.join(",")).args(arguments).stdin(Stdio::null());
     command
 }
 
-pub fn client(places: &[&str], arguments: &[&str]) -> Output {
-    command(places, arguments).output().unwrap()
+pub fn client(addresses: &[&str], arguments: &[&str]) -> Output {
+    command(addresses, arguments).output().unwrap()
 }
 
 pub fn text(bytes: &[u8]) -> &str {
@@ -129,50 +131,50 @@ pub fn text(bytes: &[u8]) -> &str {
 }
 
 #[track_caller]
-pub fn done(output: &Output, printed: &str) {
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), printed), "{}", text(&output.stderr));
+pub fn done(output: &Output, expected_stdout: &str) {
+    assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), expected_stdout), "{}", text(&output.stderr));
 }
 
 /// [`done`] for an output that contains a path.
 #[track_caller]
-pub fn done_with_path(output: &Output, printed: &str) {
-    done(&Output { stdout: with_plain_paths(text(&output.stdout)).into(), ..output.clone() }, printed);
+pub fn done_with_path(output: &Output, expected_stdout: &str) {
+    done(&Output { stdout: with_plain_paths(text(&output.stdout)).into(), ..output.clone() }, expected_stdout);
 }
 
 /// It failed with this code and one line with these parts. A `help:` line follows if, and only if, a part has it.
 #[track_caller]
 pub fn failed(output: &Output, code: i32, parts: &[&str]) {
-    let why = text(&output.stderr);
-    let help = parts.iter().any(|part| part.contains("\nhelp: "));
-    assert_eq!(why.lines().count(), 1 + usize::from(help), "{why}");
-    failed_with(output, code, parts);
+    let stderr = text(&output.stderr);
+    let expects_help = parts.iter().any(|part| part.contains("\nhelp: "));
+    assert_eq!(stderr.lines().count(), 1 + usize::from(expects_help), "{stderr}");
+    assert_exit_code_and_stderr(output, code, parts);
 }
 
 /// It gave up: a line says what was not done, an indented one what happened at each node, the last one the fix.
 #[track_caller]
 pub fn gave_up(output: &Output, parts: &[&str]) {
     // A fix has the path of this program.
-    let why = without_client_path(text(&output.stderr));
+    let stderr = without_client_path(text(&output.stderr));
     // Before that it may have said what it waits for.
-    let waits = |line: &&str| {
-        let starts = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
+    let is_progress_message = |line: &&str| {
+        let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
         let not_ready = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
-        starts.iter().chain(&not_ready).any(|start| line.starts_with(&format!("client: {start}")))
+        prefixes.iter().chain(&not_ready).any(|prefix| line.starts_with(&format!("client: {prefix}")))
     };
-    let lines: Vec<&str> = why.lines().skip_while(waits).collect();
-    let [first, tried @ .., help] = &lines[..] else { panic!("one line: {why}") };
-    assert!(first.starts_with("client: ") && first.len() < 250, "{why}");
-    assert!(!tried.is_empty() && tried.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{why}");
-    assert!(help.starts_with("help: ") && help.len() < 250, "{why}");
-    failed_with(output, 1, parts);
+    let lines: Vec<&str> = stderr.lines().skip_while(is_progress_message).collect();
+    let [first, attempts @ .., help] = &lines[..] else { panic!("one line: {stderr}") };
+    assert!(first.starts_with("client: ") && first.len() < 250, "{stderr}");
+    assert!(!attempts.is_empty() && attempts.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{stderr}");
+    assert!(help.starts_with("help: ") && help.len() < 250, "{stderr}");
+    assert_exit_code_and_stderr(output, 1, parts);
 }
 
 #[track_caller]
-fn failed_with(output: &Output, code: i32, parts: &[&str]) {
-    let why = without_client_path(text(&output.stderr));
-    assert_eq!(output.status.code(), Some(code), "{why}");
+fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
+    let stderr = without_client_path(text(&output.stderr));
+    assert_eq!(output.status.code(), Some(code), "{stderr}");
     for part in parts {
-        assert!(why.contains(part), "{part:?} is not in {why}");
+        assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
 }
 

@@ -11,9 +11,9 @@ const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 
 /// Where `node` or `client` is: the one of this build, or that of the folder `PROGRAMS`.
 pub fn program(name: &str) -> String {
-    let built = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
-    let in_folder = |folder| Path::new(&folder).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
-    env::var("PROGRAMS").map_or(built.to_owned(), in_folder)
+    let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
+    let in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
+    env::var("PROGRAMS").map_or(built_path.to_owned(), in_dir)
 }
 
 /// Replaces the path of the client in a suggested command with `client`. A path with spaces is quoted for the shell,
@@ -22,7 +22,7 @@ pub fn without_client_path(text: &str) -> String {
     let path = program("client");
     [format!("& '{path}'"), format!("'{path}'"), path]
         .iter()
-        .fold(text.to_owned(), |text, form| text.replace(form, "client"))
+        .fold(text.to_owned(), |text, spelling| text.replace(spelling, "client"))
 }
 
 /// Undoes the escaping of backslashes in the programs' output, so that it can be compared with a Windows path.
@@ -52,11 +52,11 @@ pub fn copy_program(name: &str, to: &Path) {
     assert!(is_copied, "cannot copy {name} to {}", to.display());
 }
 
-/// A node's command with another program, such as a copy or a shell. `words` precede the node's arguments.
-pub fn started_by(program: &str, words: &[&str], command: &Command) -> Command {
-    let mut other = clean_command(program);
-    other.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
-    other.args(words).args(command.get_args());
-    other.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    other
+/// A node's command with another program, such as a copy or a shell. `leading_arguments` precede the node's arguments.
+pub fn started_by(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
+    let mut replaced = clean_command(program);
+    replaced.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
+    replaced.args(leading_arguments).args(command.get_args());
+    replaced.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    replaced
 }

@@ -17,9 +17,9 @@ pub fn seed() -> u64 {
 
 /// Returns `count` random items, in their order.
 pub fn choose<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
-    let (mut items, mut random) = (Vec::from_iter(items), Random::from_seed(seed));
+    let (mut items, mut rng) = (Vec::from_iter(items), Random::from_seed(seed));
     while items.len() > count {
-        items.remove(random.below(items.len() as u64) as usize);
+        items.remove(rng.below(items.len() as u64) as usize);
     }
     assert!(!items.is_empty(), "there is nothing to choose from");
     items

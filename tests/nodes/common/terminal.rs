@@ -14,7 +14,7 @@ use super::{PATIENCE, program};
 ///
 /// When the program has ended, a read fails on Linux, but returns nothing on macOS. Before Python 3.10, `pty.spawn`
 /// returns only after a failure, so `read` raises one.
-const PTY: &str = "import os, pty, signal, sys
+const PTY_SCRIPT: &str = "import os, pty, signal, sys
 def read(terminal):
     data = os.read(terminal, 1024)
     if not data:
@@ -25,7 +25,7 @@ pty.spawn(['sh', '-c', sys.argv[1] + '\\nexec \"$@\"', 'sh'] + sys.argv[2:], rea
 
 pub struct Terminal {
     child: Child,
-    written: Arc<Mutex<Vec<u8>>>,
+    output: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Terminal {
@@ -38,18 +38,18 @@ impl Terminal {
     pub fn after(setup: &str, arguments: &[&str]) -> Terminal {
         require("python3");
         let mut command = Command::new("python3");
-        command.args(["-c", PTY, setup, &program("client")]).args(arguments).env_remove("COLUMNS");
+        command.args(["-c", PTY_SCRIPT, setup, &program("client")]).args(arguments).env_remove("COLUMNS");
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        let (mut output, written) = (child.stdout.take().unwrap(), Arc::new(Mutex::new(Vec::new())));
-        let collected = written.clone();
+        let (mut stdout, output) = (child.stdout.take().unwrap(), Arc::new(Mutex::new(Vec::new())));
+        let collected = output.clone();
         thread::spawn(move || {
             let mut bytes = [0; 4096];
-            while let Ok(count @ 1..) = output.read(&mut bytes) {
+            while let Ok(count @ 1..) = stdout.read(&mut bytes) {
                 collected.lock().unwrap().extend(&bytes[..count]);
             }
         });
-        Terminal { child, written }
+        Terminal { child, output }
     }
 
     pub fn types(&mut self, keys: &str) {
@@ -58,17 +58,17 @@ impl Terminal {
 
     /// Everything that the program has written, with its escape codes.
     pub fn raw(&self) -> String {
-        String::from_utf8_lossy(&self.written.lock().unwrap()).into_owned()
+        String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }
 
     /// What the terminal shows, and what has scrolled away. Fails the test at a control code that does more than move
     /// the cursor or erase: such a code could outlive the program.
     pub fn rows(&self) -> Vec<String> {
-        let written = self.raw();
-        let (mut rows, mut row, mut saved) = (vec![String::new()], 0, 0);
-        let mut rest = written.chars();
-        while let Some(letter) = rest.next() {
-            match letter {
+        let output = self.raw();
+        let (mut rows, mut row, mut saved_row) = (vec![String::new()], 0, 0);
+        let mut rest = output.chars();
+        while let Some(character) = rest.next() {
+            match character {
                 '\r' => {}
                 '\n' => {
                     row += 1;
@@ -79,40 +79,42 @@ impl Terminal {
                     let length = if rest.as_str().starts_with('[') { end + 1 } else { 1 };
                     let code: String = rest.by_ref().take(length).collect();
                     match &*code {
-                        "7" => saved = row,
-                        "8" => row = saved,
+                        "7" => saved_row = row,
+                        "8" => row = saved_row,
                         "[K" => rows[row].clear(),
                         "[J" => drop(rows.splice(row.., [String::new()])),
-                        up => match up.trim_matches(['[', 'A']).parse::<usize>() {
+                        cursor_up => match cursor_up.trim_matches(['[', 'A']).parse::<usize>() {
                             Ok(count) => row -= count,
-                            Err(_) => panic!("the control code {code:?} in {written:?}"),
+                            Err(_) => panic!("the control code {code:?} in {output:?}"),
                         },
                     }
                 }
-                _ => rows[row].push(letter),
+                _ => rows[row].push(character),
             }
         }
         rows.pop_if(|last| last.is_empty());
         rows
     }
 
-    /// Waits until `look` finds something in the rows.
-    pub fn wait_until<T>(&self, what: &str, mut look: impl FnMut(&[String]) -> Option<T>) -> T {
+    /// Waits until `find_in_rows` finds something in the rows.
+    pub fn wait_until<T>(&self, description: &str, mut find_in_rows: impl FnMut(&[String]) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let rows = self.rows();
-            if let Some(found) = look(&rows) {
+            if let Some(found) = find_in_rows(&rows) {
                 return found;
             }
-            assert!(Instant::now() < deadline, "waited in vain for {what}:\n{}", rows.join("\n"));
+            assert!(Instant::now() < deadline, "waited in vain for {description}:\n{}", rows.join("\n"));
             thread::sleep(Duration::from_millis(20));
         }
     }
 
     /// Waits for a row with all these parts, after the first `after` ones, and returns its number.
-    pub fn wait_for(&self, after: usize, parts: &[&str]) -> usize {
-        let fits = |row: &String| parts.iter().all(|part| row.contains(part));
-        after + self.wait_until(&format!("a row with {parts:?}"), |rows| rows.iter().skip(after).position(fits))
+    pub fn wait_for(&self, skipped_rows: usize, parts: &[&str]) -> usize {
+        let is_match = |row: &String| parts.iter().all(|part| row.contains(part));
+        skipped_rows
+            + self
+                .wait_until(&format!("a row with {parts:?}"), |rows| rows.iter().skip(skipped_rows).position(is_match))
     }
 
     pub fn wait_for_end(&mut self) {

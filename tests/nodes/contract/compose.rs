@@ -5,7 +5,7 @@ use std::fs;
 use crate::common::played::{command, failed};
 
 #[test]
-fn the_services_volumes_and_variables_of_compose() {
+fn compose_file_keeps_services_volumes_and_variables() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let (services, volumes) = text.split_once("\nvolumes:\n").unwrap_or_else(|| panic!("no volumes in {path}"));
@@ -43,7 +43,7 @@ fn the_services_volumes_and_variables_of_compose() {
 
 #[test]
 #[cfg(feature = "exam")]
-fn the_image_of_the_exam() {
+fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
     let text = include_str!("../../../client/exam/Dockerfile");
     for line in ["WORKDIR /files", "ENTRYPOINT [\"client\", \"exam\"]", "CMD [\".\"]", "USER exam"] {
         assert!(text.lines().any(|found| found == line), "no {line}");

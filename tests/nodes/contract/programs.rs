@@ -5,16 +5,16 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
-use super::lines::assert_event;
-use super::{NODE_VERSION, assert_form, assert_members, has_form};
+use super::lines::assert_log_line;
+use super::{NODE_VERSION, assert_json_members, assert_pattern, matches_pattern};
 use crate::common::{CALM, Lab, TempDir, clean_command, free_port, program, with_plain_paths};
 
-pub fn text(bytes: &[u8]) -> &str {
+pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs a program to its end, with this standard input.
-pub fn run(mut command: Command, input: &str) -> Output {
+pub fn run_with_stdin(mut command: Command, input: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     // A program that does not read its input may end before it has all.
@@ -22,35 +22,35 @@ pub fn run(mut command: Command, input: &str) -> Output {
     child.wait_with_output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }
 
-pub fn node(words: &[&str]) -> Command {
+pub fn node_command(arguments: &[&str]) -> Command {
     let mut command = clean_command(program("node"));
-    command.args(words);
+    command.args(arguments);
     command
 }
 
-pub fn client(words: &[&str]) -> Command {
+pub fn client_command(arguments: &[&str]) -> Command {
     let mut command = clean_command(program("client"));
-    command.args(words);
+    command.args(arguments);
     command
 }
 
 /// Standard output of a program that must end with this code.
 #[track_caller]
-pub fn expect(code: i32, command: Command, input: &str) -> String {
-    let what = format!("{command:?}");
-    let output = run(command, input);
-    let (out, err) = (text(&output.stdout), text(&output.stderr));
-    assert_eq!(output.status.code(), Some(code), "{what}\n{out}{err}");
-    assert!(code == 0 || !err.is_empty() || !out.is_empty(), "{what} says nothing");
-    out.to_string()
+pub fn expect_exit(code: i32, command: Command, input: &str) -> String {
+    let command_line = format!("{command:?}");
+    let output = run_with_stdin(command, input);
+    let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
+    assert_eq!(output.status.code(), Some(code), "{command_line}\n{stdout}{stderr}");
+    assert!(code == 0 || !stderr.is_empty() || !stdout.is_empty(), "{command_line} says nothing");
+    stdout.to_string()
 }
 
 /// The first line of a node, which must end well with its standard input.
 #[track_caller]
-pub fn first_line(mut command: Command) -> String {
+pub fn first_log_line(mut command: Command) -> String {
     command.arg("--stop-with-stdin").stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let line = child.stdout.take().and_then(|out| BufReader::new(out).lines().next()?.ok());
+    let line = child.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
     drop(child.stdin.take());
     assert!(child.wait().is_ok_and(|status| status.success()), "{command:?}");
     line.unwrap_or_default()
@@ -70,48 +70,49 @@ const SETTINGS: [(&str, &str, &str); 9] = [
 ];
 
 #[test]
-fn node_takes_its_settings_from_flags_and_variables() {
-    assert_eq!(expect(0, node(&["--version"]), ""), NODE_VERSION);
-    let help = expect(0, node(&["--help"]), "");
+fn node_reads_settings_from_flags_and_variables() {
+    assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION);
+    let help = expect_exit(0, node_command(&["--help"]), "");
     let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
     assert!(defaults.iter().all(|default| help.contains(default)), "{help}");
 
     let dir = TempDir::new();
     let address = format!("127.0.0.1:{}", free_port());
     let peers = format!("1={address}");
-    for (by_flag, data) in [(true, "by-flag"), (false, "by-variable")] {
-        let mut command = node(&[]);
+    for (by_flag, data_dir) in [(true, "by-flag"), (false, "by-variable")] {
+        let mut command = node_command(&[]);
         command.current_dir(dir.path());
-        let places =
-            [("--peers", "PEERS", &*peers), ("--listen", "LISTEN", &address), ("--data-dir", "DATA_DIR", data)];
-        for (at, (flag, variable, value)) in SETTINGS.into_iter().chain(places).enumerate() {
-            let second = SETTINGS[..at.min(SETTINGS.len())].iter().any(|(earlier, ..)| *earlier == flag);
+        let location_settings =
+            [("--peers", "PEERS", &*peers), ("--listen", "LISTEN", &address), ("--data-dir", "DATA_DIR", data_dir)];
+        for (position, (flag, variable, value)) in SETTINGS.into_iter().chain(location_settings).enumerate() {
+            let is_repeated_flag =
+                SETTINGS[..position.min(SETTINGS.len())].iter().any(|(earlier, ..)| *earlier == flag);
             match by_flag {
-                true if second => {}
+                true if is_repeated_flag => {}
                 // The flag wins over the variable.
-                true if at % 2 == 0 => _ = command.args([flag, value]).env(variable, "wrong"),
+                true if position % 2 == 0 => _ = command.args([flag, value]).env(variable, "wrong"),
                 true => _ = command.arg(format!("{flag}={value}")),
                 false => _ = command.env(variable, value),
             }
         }
-        let printed = first_line(command);
-        assert_event(&printed);
-        assert!(dir.path().join(data).join("wal.1").exists(), "{printed}");
+        let line = first_log_line(command);
+        assert_log_line(&line);
+        assert!(dir.path().join(data_dir).join("wal.1").exists(), "{line}");
     }
     // The number as a word, and the place of the data without a setting.
-    let mut command = node(&["1"]);
+    let mut command = node_command(&["1"]);
     command.env("PEERS", &peers).env("NO_COLOR", "1").env("COLOR", "always").current_dir(dir.path());
-    assert_event(&first_line(command));
+    assert_log_line(&first_log_line(command));
     assert!(dir.path().join("data/node_1/wal.1").exists());
 
-    expect(2, node(&[]), "");
-    expect(2, node(&["1", "--cluster-size", "10"]), "");
+    expect_exit(2, node_command(&[]), "");
+    expect_exit(2, node_command(&["1", "--cluster-size", "10"]), "");
     // The node listens on all addresses. Only on Linux does that conflict with a listener on one of them.
-    let _taken =
+    let _listener =
         TcpListener::bind(address.replace("127.0.0.1", "0.0.0.0")).unwrap_or_else(|error| panic!("{address}: {error}"));
-    let mut command = node(&["1", "--peers", &peers]);
+    let mut command = node_command(&["1", "--peers", &peers]);
     command.current_dir(dir.path());
-    expect(1, command, "");
+    expect_exit(1, command, "");
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn client_appends_and_reads() {
     let leader = lab.wait_for_leader().to_string();
     let follower = (lab.wait_for_leader() % 3 + 1).to_string();
     let peers = lab.peers();
-    for (words, code, printed) in [
+    for (arguments, code, patterns) in [
         (&["append", "SET 5", "b"][..], 0, &["ok #@# \"SET 5\"", "ok #@# \"b\""][..]),
         (&["append", "--node", &leader, "-"], 0, &["ok #@# \"from\"", "ok #@# \"input\""]),
         (&["put", "a", "cat", "dog"], 0, &["ok #@# put \"a\" \"cat\" \"dog\""]),
@@ -136,46 +137,53 @@ fn client_appends_and_reads() {
         (&["append"], 2, &[]),
         (&["such"], 2, &[]),
     ] {
-        let mut command = client(&["--timeout", "20"]);
-        command.args(words).env("CLUSTER", &peers);
-        let out = expect(code, command, "from\ninput\n");
-        let lines: Vec<&str> = out.lines().collect();
-        let same = lines.len() == printed.len() && lines.iter().zip(printed).all(|(line, form)| has_form(line, form));
-        assert!(same, "{words:?}: expected {printed:?}, got\n{out}");
+        let mut command = client_command(&["--timeout", "20"]);
+        command.args(arguments).env("CLUSTER", &peers);
+        let stdout = expect_exit(code, command, "from\ninput\n");
+        let lines: Vec<&str> = stdout.lines().collect();
+        let is_match = lines.len() == patterns.len()
+            && lines.iter().zip(patterns).all(|(line, pattern)| matches_pattern(line, pattern));
+        assert!(is_match, "{arguments:?}: expected {patterns:?}, got\n{stdout}");
     }
-    let mut follows = client(&["--cluster", &peers, "log", "--follow"]).stdout(Stdio::piped()).spawn().unwrap();
-    let line = follows.stdout.take().and_then(|out| BufReader::new(out).lines().next()?.ok());
-    let _ = follows.kill().and_then(|()| follows.wait());
-    assert_form(&line.unwrap_or_default(), "#@# \"SET 5\"");
-    let mut watches = client(&["--cluster", &peers, "watch"]).stdout(Stdio::piped()).spawn().unwrap();
-    let line = watches.stdout.take().and_then(|out| BufReader::new(out).lines().next()?.ok());
-    let _ = watches.kill().and_then(|()| watches.wait());
-    assert_event(&line.unwrap_or_default());
+    let mut follow = client_command(&["--cluster", &peers, "log", "--follow"]).stdout(Stdio::piped()).spawn().unwrap();
+    let line = follow.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
+    let _ = follow.kill().and_then(|()| follow.wait());
+    assert_pattern(&line.unwrap_or_default(), "#@# \"SET 5\"");
+    let mut watch = client_command(&["--cluster", &peers, "watch"]).stdout(Stdio::piped()).spawn().unwrap();
+    let line = watch.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
+    let _ = watch.kill().and_then(|()| watch.wait());
+    assert_log_line(&line.unwrap_or_default());
 }
 
-const STATUS: &str = "node up role term leader last_index last_term commit_index last_applied leader_commit_index lag \
+const STATUS_MEMBERS: &str = "node up role term leader last_index last_term commit_index last_applied leader_commit_index lag \
     snapshot_index snapshot_term log_len log_bytes snapshot_bytes keys peers_up peers untrusted heard_seconds \
     uptime_seconds entries_written syncs messages_sent bytes_sent entries_per_second queue_most";
 
-const BENCH: &str = "clients size pipeline reads_percent seconds errors writes reads latency_unit leader entries \
+const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors writes reads latency_unit leader entries \
     syncs_an_entry messages_an_entry count per_second p50 p90 p99 p99.9 max";
 
 #[test]
-fn client_measures_breaks_and_judges() {
+fn bench_fault_and_log_commands_keep_their_interface() {
     let (mut lab, dir) = (Lab::start_with(3, &CALM), TempDir::new());
     lab.wait_for_leader();
     let peers = lab.peers();
-    let at = |words: &[&str]| client(&[&["--cluster", &peers], words].concat());
+    let cluster_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
     let history = dir.path().join("history").display().to_string();
-    let load = ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "1"];
-    let json = expect(0, at(&[&["bench", "--json", "--count", "200", "--history", &history], &load[..]].concat()), "");
-    assert_members(&json, BENCH);
+    let workload =
+        ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "1"];
+    let json = expect_exit(
+        0,
+        cluster_client(&[&["bench", "--json", "--count", "200", "--history", &history], &workload[..]].concat()),
+        "",
+    );
+    assert_json_members(&json, BENCH_MEMBERS);
     let operations = fs::read_to_string(&history).unwrap_or_else(|error| panic!("{error}"));
-    let known = |line: &str| ["# # # write * ok #@#", "# # # read ok *"].iter().any(|form| has_form(line, form));
-    assert!(!operations.is_empty() && operations.lines().all(known), "{operations}");
+    let is_valid =
+        |line: &str| ["# # # write * ok #@#", "# # # read ok *"].iter().any(|pattern| matches_pattern(line, pattern));
+    assert!(!operations.is_empty() && operations.lines().all(is_valid), "{operations}");
 
-    for words in [
+    for arguments in [
         &["status"][..],
         &["demo", "--pause", "0.01"],
         &["readmit", "3"],
@@ -189,42 +197,42 @@ fn client_measures_breaks_and_judges() {
         &["split-vote", "--delay", "500"],
         &["scenario"],
     ] {
-        expect(0, at(words), "");
+        expect_exit(0, cluster_client(arguments), "");
     }
 
     let follower = lab.wait_for_leader() % 3 + 1;
     lab.kill(follower);
-    let json = expect(0, at(&["status", "--json"]), "");
-    assert_members(&json, &format!("{STATUS} next_index match_index error"));
+    let json = expect_exit(0, cluster_client(&["status", "--json"]), "");
+    assert_json_members(&json, &format!("{STATUS_MEMBERS} next_index match_index error"));
     let down = json.split_once(&format!("\"node_{follower}\",\"up\":false,")).map(|(_, down)| down).unwrap_or_default();
-    assert!(STATUS.split_whitespace().skip(2).all(|name| down.contains(&format!("\"{name}\":null"))), "{json}");
+    assert!(STATUS_MEMBERS.split_whitespace().skip(2).all(|name| down.contains(&format!("\"{name}\":null"))), "{json}");
     (1..=3).for_each(|node| lab.kill(node));
-    expect(1, at(&["--timeout", "1", "status"]), "");
+    expect_exit(1, cluster_client(&["--timeout", "1", "status"]), "");
 
     let file = dir.path().join("run.log").display().to_string();
     let log: Vec<String> = (1..=3).flat_map(|node| lab.lines(node)).map(|line| line + "\n").collect();
     fs::write(&file, log.concat()).unwrap_or_else(|error| panic!("{error}"));
-    let last = |out: String| with_plain_paths(out.lines().next_back().unwrap_or_default());
-    assert_form(&last(expect(0, client(&["verify", &file]), "")), &format!("{file}: PASS: *"));
-    let holes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
-    assert!(last(expect(3, client(&["verify", "-"]), &holes)).contains(": INCOMPLETE: "));
-    expect(2, client(&["verify", "-"]), "no log\n");
+    let last_line = |stdout: String| with_plain_paths(stdout.lines().next_back().unwrap_or_default());
+    assert_pattern(&last_line(expect_exit(0, client_command(&["verify", &file]), "")), &format!("{file}: PASS: *"));
+    let without_votes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
+    assert!(last_line(expect_exit(3, client_command(&["verify", "-"]), &without_votes)).contains(": INCOMPLETE: "));
+    expect_exit(2, client_command(&["verify", "-"]), "no log\n");
     let page = dir.path().join("run.html").display().to_string();
-    expect(0, client(&["columns", &file, "--no-heartbeats", "--width", "100", "--color", "never"]), "");
+    expect_exit(0, client_command(&["columns", &file, "--no-heartbeats", "--width", "100", "--color", "never"]), "");
     let (from, to) = (&log[0][..12], &log[log.len() - 1][..12]);
-    expect(0, client(&["columns", "-", "--html", &page, "--from", from, "--to", to]), &log.concat());
+    expect_exit(0, client_command(&["columns", "-", "--html", &page, "--from", from, "--to", to]), &log.concat());
     assert!(fs::read_to_string(&page).is_ok_and(|page| page.contains("<html")));
 }
 
 #[test]
-fn client_runs_a_cluster_and_a_scenario() {
+fn client_runs_cluster_and_scenario() {
     let dir = TempDir::new();
-    let data = dir.path().join("data").display().to_string();
-    let (base, http) = (free_port().to_string(), free_port().to_string());
-    let places = ["--data-dir", &data, "--base-port", &base, "--http-base", &http];
+    let data_dir = dir.path().join("data").display().to_string();
+    let (base_port, http_port) = (free_port().to_string(), free_port().to_string());
+    let location_flags = ["--data-dir", &data_dir, "--base-port", &base_port, "--http-base", &http_port];
     let settings = ["--faults", "off", "--color", "never", "--pre-vote", "off", "--snapshot-log-bytes", "1000"];
     let timers = ["--election-timeout-ms", "400-800", "--heartbeat-interval-ms", "100"];
-    let mut cluster = client(&[&["cluster", "1"], &places[..], &settings, &timers].concat());
+    let mut cluster = client_command(&[&["cluster", "1"], &location_flags[..], &settings, &timers].concat());
     let mut cluster = cluster.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(cluster.stdout.take().unwrap()).lines().map_while(Result::ok);
     // Each line of a node comes after its name.
@@ -233,6 +241,6 @@ fn client_runs_a_cluster_and_a_scenario() {
     lines.for_each(drop);
     assert_eq!(cluster.wait().unwrap().code(), Some(0));
     assert!(dir.path().join("data/node_1/wal.1").exists());
-    let played = expect(0, client(&[&["scenario", "typical-run", "--quiet"], &timers[..]].concat()), "");
-    assert_eq!(played.lines().next_back(), Some("PASS typical-run"));
+    let stdout = expect_exit(0, client_command(&[&["scenario", "typical-run", "--quiet"], &timers[..]].concat()), "");
+    assert_eq!(stdout.lines().next_back(), Some("PASS typical-run"));
 }

@@ -2,7 +2,7 @@
 
 use raft_lab::text::checksum::crc32;
 
-use super::programs::{client, expect};
+use super::programs::{client_command, expect_exit};
 use crate::common::web::json::Json;
 use crate::common::web::member;
 
@@ -24,27 +24,27 @@ const STORY: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-fn a_story_that_was_kept_plays_on() {
+fn story_commands_keep_their_effect() {
     let story: String = STORY.iter().map(|(commands, _)| format!("{commands}\n")).collect();
-    let log = expect(0, client(&["play", "-"]), &story);
-    let mut rest = log.lines();
+    let log = expect_exit(0, client_command(&["play", "-"]), &story);
+    let mut remaining_lines = log.lines();
     for (commands, parts) in STORY {
         for part in *parts {
             assert!(
-                rest.any(|line| line.contains(part)),
+                remaining_lines.any(|line| line.contains(part)),
                 "after {commands}: no {part}, or not in this order, in\n{log}"
             );
         }
     }
     for settings in ["5 pre-vote=off", "3 bug=1", "3 bug=2", "3 bug=3", "3 bug=4", "3 bug=5"] {
-        expect(0, client(&["play", "-"]), &format!("lab {settings}\ntimer 1\ndeliver"));
+        expect_exit(0, client_command(&["play", "-"]), &format!("lab {settings}\ntimer 1\ndeliver"));
     }
-    expect(1, client(&["play", "-"]), "lab 3\ntimer 4");
+    expect_exit(1, client_command(&["play", "-"]), "lab 3\ntimer 4");
 }
 
 /// Opens a link, and returns one string field of each element of an array in the result.
-fn fields(link: &str, array: &str, field: &str) -> Vec<String> {
-    let result = Json::parse(&expect(0, client(&["play", "--json", &format!("#{link}")]), "")).unwrap();
+fn string_fields(link: &str, array: &str, field: &str) -> Vec<String> {
+    let result = Json::parse(&expect_exit(0, client_command(&["play", "--json", &format!("#{link}")]), "")).unwrap();
     let Some(Json::Array(elements)) = member(&result, array) else { panic!("{link}: no {array} in {result}") };
     let field_of = |element| match member(element, field) {
         Some(Json::String(text)) => text,
@@ -55,23 +55,28 @@ fn fields(link: &str, array: &str, field: &str) -> Vec<String> {
 
 /// The line that `LINKS` must have for this link. The narration and the claims of a story may change, so only the lines
 /// of the nodes count.
-fn row_of(link: &str) -> String {
-    let is_of_node = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
-    let log: String = fields(link, "lines", "raw").into_iter().filter(is_of_node).map(|line| line + "\n").collect();
+fn expected_row(link: &str) -> String {
+    let is_node_line = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
+    let log: String =
+        string_fields(link, "lines", "raw").into_iter().filter(is_node_line).map(|line| line + "\n").collect();
     format!("{:08x} {link}", crc32(0, log.as_bytes()))
 }
 
 #[test]
-fn released_links_produce_the_same_log_lines() {
+fn released_links_produce_same_log_lines() {
     for row in LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
         let (_, link) = row.split_once(' ').unwrap();
-        assert_eq!(row_of(link), row, "this link no longer plays the same story");
+        assert_eq!(expected_row(link), row, "this link no longer plays the same story");
     }
 }
 
 #[test]
-fn each_story_and_level_has_a_checksum() {
-    for name in [fields("", "ready", "name"), fields("", "levels", "name")].concat() {
-        assert!(LINKS.contains(&format!(" {name}\n")), "add this line to tests/released/links.txt: {}", row_of(&name));
+fn every_story_and_level_has_checksum() {
+    for name in [string_fields("", "ready", "name"), string_fields("", "levels", "name")].concat() {
+        assert!(
+            LINKS.contains(&format!(" {name}\n")),
+            "add this line to tests/released/links.txt: {}",
+            expected_row(&name)
+        );
     }
 }

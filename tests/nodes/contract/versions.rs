@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use super::has_form;
+use super::matches_pattern;
 use crate::common::played::{Played, client, command, done, failed, say, text};
 use crate::common::{CALM, Lab, PATIENT};
 
@@ -16,10 +16,10 @@ const OLD_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 la
     leader-commit=110 snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
     progress=node_2:111:110,node_3:111:110 heard=0.092 size=3 uptime=3.8 syncs=40 sent=164";
 
-const WATCHED: &str = "ok watching node_1\n12:00:00.002 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3";
+const WATCH_REPLY: &str = "ok watching node_1\n12:00:00.002 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3";
 
 #[test]
-fn the_client_works_with_nodes_of_the_first_version() {
+fn client_works_with_nodes_of_first_version() {
     let node = Played::with(OLD_STATUS, |line| {
         say(match line.split(' ').next().unwrap_or_default() {
             "session" => "session 5-5aa8f6fbf64e6f40",
@@ -30,17 +30,17 @@ fn the_client_works_with_nodes_of_the_first_version() {
             _ => "error unknown-command",
         })
     });
-    let ask = |words: &[&str]| client(&[&node.address], words);
-    done(&ask(&["append", "x"]), "ok 6@1 \"x\"\n");
-    done(&ask(&["put", "a", "x"]), "ok 6@1 put \"a\" \"x\"\n");
-    done(&ask(&["append", "--key", "a", "x"]), "ok 6@1 append-to \"a\" \"x\"\n");
-    done(&ask(&["log"]), "2@1 \"SET 5\"\n3@1 \"b\"\n");
-    done(&ask(&["get", "a"]), "\"cat\"\n\"dog\"\n");
-    done(&ask(&["keys"]), "\"a\" values=2\n\"log\" values=2\n");
+    let run = |arguments: &[&str]| client(&[&node.address], arguments);
+    done(&run(&["append", "x"]), "ok 6@1 \"x\"\n");
+    done(&run(&["put", "a", "x"]), "ok 6@1 put \"a\" \"x\"\n");
+    done(&run(&["append", "--key", "a", "x"]), "ok 6@1 append-to \"a\" \"x\"\n");
+    done(&run(&["log"]), "2@1 \"SET 5\"\n3@1 \"b\"\n");
+    done(&run(&["get", "a"]), "\"cat\"\n\"dog\"\n");
+    done(&run(&["keys"]), "\"a\" values=2\n\"log\" values=2\n");
     let table = "node    role    term  leader  last   commit  applied  lag  peers up\n\
                  node_1  leader  1     node_1  110@1  110     110      0    2 of 2\n";
-    done(&ask(&["status"]), table);
-    let json = ask(&["status", "--json"]);
+    done(&run(&["status"]), table);
+    let json = run(&["status", "--json"]);
     for part in [
         r#""peers":2,"untrusted":null,"heard_seconds":0.092,"uptime_seconds":3.8,"entries_written":null,"syncs":40,"#,
         r#""messages_sent":164,"bytes_sent":null,"entries_per_second":null,"queue_most":null,"next_index":{"#,
@@ -51,23 +51,23 @@ fn the_client_works_with_nodes_of_the_first_version() {
 
 /// The first version knows `watch`, the second `watch past` too. Neither has marks.
 #[test]
-fn the_client_watches_nodes_of_both_released_versions() {
-    for known in ["watch", "watch past"] {
-        let node = Played::new(move |line| match line.strip_prefix(known).unwrap_or_default() {
-            "" => say(WATCHED),
+fn watch_works_with_nodes_of_first_two_versions() {
+    for supported_request in ["watch", "watch past"] {
+        let node = Played::new(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
+            "" => say(WATCH_REPLY),
             rest => say(&format!("error bad-request watch: expected the end of the line, found {rest:?}")),
         });
-        let mut watching = command(&[&node.address], &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
-        let first = BufReader::new(watching.stdout.take().unwrap()).lines().next();
-        watching.kill().unwrap();
-        watching.wait().unwrap();
-        assert_eq!(first.unwrap().unwrap(), WATCHED.split_once('\n').unwrap().1);
+        let mut watch = command(&[&node.address], &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
+        let first_line = BufReader::new(watch.stdout.take().unwrap()).lines().next();
+        watch.kill().unwrap();
+        watch.wait().unwrap();
+        assert_eq!(first_line.unwrap().unwrap(), WATCH_REPLY.split_once('\n').unwrap().1);
     }
 }
 
 /// Words that no version has yet.
 #[test]
-fn the_client_works_with_nodes_of_a_later_version() {
+fn client_works_with_nodes_of_future_version() {
     let status = format!("{OLD_STATUS} untrusted=node_3:asleep weight=5");
     let node = Played::with(&status, |line| {
         say(if line == "log" { "2@1 \"a\" by=x\nend next=3 commit=2 of=9" } else { "error too-hot it needs a rest" })
@@ -75,8 +75,8 @@ fn the_client_works_with_nodes_of_a_later_version() {
     done(&client(&[&node.address], &["log"]), "2@1 \"a\"\n");
     failed(&client(&[&node.address], &["append", "x"]), 1, &["error too-hot it needs a rest"]);
     let table = client(&[&node.address], &["status"]);
-    let words = "\nnode_3 is marked asleep and is not trusted; help: use a client of the same version as the node\n";
-    assert!(text(&table.stdout).ends_with(words), "{}", text(&table.stdout));
+    let expected = "\nnode_3 is marked asleep and is not trusted; help: use a client of the same version as the node\n";
+    assert!(text(&table.stdout).ends_with(expected), "{}", text(&table.stdout));
     assert!(
         text(&client(&[&node.address], &["status", "--json"]).stdout).contains(r#""untrusted":{"node_3":"asleep"}"#)
     );
@@ -84,10 +84,10 @@ fn the_client_works_with_nodes_of_a_later_version() {
 
 /// The client of commit cbf6e5b refuses an answer with one field more. So new facts need a request of their own.
 #[test]
-fn answers_have_no_field_that_the_client_of_cbf6e5b_does_not_know() {
+fn replies_have_no_fields_unknown_to_released_client() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
-    for (request, forms) in [
+    for (request, patterns) in [
         ("append \"x\"", &["ok #@#"][..]),
         ("session", &["session #-*"]),
         ("put \"k\" \"a\"", &["ok #@#"]),
@@ -96,39 +96,44 @@ fn answers_have_no_field_that_the_client_of_cbf6e5b_does_not_know() {
         ("get \"l\"", &["no-key \"l\" applied=# heard=*"]),
         ("keys from \"l\"", &["key \"log\" values=#", "end-of-keys applied=# heard=*"]),
         ("fault heal", &["ok fault"]),
-        ("status", &[super::lines::STATUS]),
+        ("status", &[super::lines::STATUS_PATTERN]),
     ] {
         let answer = lab.ask(leader, request).unwrap_or_default();
-        let words = |line: &str| line.split(' ').count();
-        let same = |(line, form): (&String, &&str)| has_form(line, form) && words(line) == words(form);
-        assert!(answer.len() == forms.len() && answer.iter().zip(forms).all(same), "{request}: {answer:?}");
+        let count_words = |line: &str| line.split(' ').count();
+        let is_exact_match = |(line, pattern): (&String, &&str)| {
+            matches_pattern(line, pattern) && count_words(line) == count_words(pattern)
+        };
+        assert!(
+            answer.len() == patterns.len() && answer.iter().zip(patterns).all(is_exact_match),
+            "{request}: {answer:?}"
+        );
     }
 }
 
 /// What a node of commit 98df1f8 says to a word that it does not know.
-fn old_refusal(line: &str, greeted: bool) -> Option<String> {
+fn old_node_error(line: &str, after_handshake: bool) -> Option<String> {
     let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
     match word {
-        "hello" if !greeted => {
+        "hello" if !after_handshake => {
             let (_, cluster) = rest.split_once(" cluster=")?;
             Some(format!("hello: expected the end of the line, found \" cluster={cluster}\""))
         }
         "hello" | "term-is-over" | "receiving" => {
-            let known = "pre-vote, request-vote, append-entries, … or refused";
-            Some(format!("the message expected {known}, found \"{word}\""))
+            let known_messages = "pre-vote, request-vote, append-entries, … or refused";
+            Some(format!("the message expected {known_messages}, found \"{word}\""))
         }
         _ => line.contains(" no-op cluster=").then(|| format!("{word}: entries= announces 1, but more follow")),
     }
 }
 
 /// Plays node 3 of commit 98df1f8 on one connection. True: it has refused a word.
-fn serve_as_old_node(mut caller: TcpStream) -> bool {
-    let Ok(reader) = caller.try_clone().map(BufReader::new) else { return false };
+fn serve_as_old_node(mut stream: TcpStream) -> bool {
+    let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
     for (number, line) in reader.lines().map_while(Result::ok).enumerate() {
-        if let Some(why) = old_refusal(&line, number > 0) {
-            return writeln!(caller, "error bad-request {why}").is_ok();
+        if let Some(error) = old_node_error(&line, number > 0) {
+            return writeln!(stream, "error bad-request {error}").is_ok();
         }
-        if number == 0 && writeln!(caller, "hello node_3 of 3 disk=6f31009f53707938").is_err() {
+        if number == 0 && writeln!(stream, "hello node_3 of 3 disk=6f31009f53707938").is_err() {
             return false;
         }
     }
@@ -136,35 +141,35 @@ fn serve_as_old_node(mut caller: TcpStream) -> bool {
 }
 
 #[test]
-fn a_node_names_an_older_one_once() {
+fn node_reports_older_peer_once_and_limits_reconnects() {
     let mut lab = Lab::prepare(3, &PATIENT);
     let listener = TcpListener::bind(lab.address(3)).unwrap_or_else(|error| panic!("{error}"));
-    let refusals = Arc::new(AtomicUsize::new(0));
-    let counted = refusals.clone();
+    let rejections = Arc::new(AtomicUsize::new(0));
+    let counter = rejections.clone();
     thread::spawn(move || {
-        for caller in listener.incoming().flatten() {
-            let counted = counted.clone();
-            thread::spawn(move || counted.fetch_add(usize::from(serve_as_old_node(caller)), Ordering::Relaxed));
+        for stream in listener.incoming().flatten() {
+            let counter = counter.clone();
+            thread::spawn(move || counter.fetch_add(usize::from(serve_as_old_node(stream)), Ordering::Relaxed));
         }
     });
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     lab.elect();
     let leader = lab.wait_for_leader();
-    lab.wait_until("several attempts", || (refusals.load(Ordering::Relaxed) >= 6).then_some(()));
+    lab.wait_until("several attempts", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
     for node in [1, 2] {
-        let words = "node_3 runs an older version and does not understand this node; help: upgrade it";
-        lab.wait_for_lines(node, words, 1);
-        assert_eq!(lab.lines_with(node, words).len(), 1, "{}", lab.story());
+        let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
+        lab.wait_for_lines(node, expected, 1);
+        assert_eq!(lab.lines_with(node, expected).len(), 1, "{}", lab.story());
     }
     assert_eq!(lab.ask(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "the others go on");
 
     // An old node connects again whenever it is greeted. If the others did the same, there would be no pause.
-    let before = refusals.load(Ordering::Relaxed);
+    let before = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
         let answer = lab.ask(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
         assert!(answer.first().is_some_and(|hello| hello.starts_with("hello node_")), "{answer:?}");
         thread::sleep(Duration::from_millis(10));
     }
-    let attempts = refusals.load(Ordering::Relaxed) - before;
+    let attempts = rejections.load(Ordering::Relaxed) - before;
     assert!(attempts < 50, "{attempts} attempts to connect, 100 hellos");
 }
