@@ -1,8 +1,9 @@
-//! What the released versions offer to programs, as such a program uses it. Every later version must pass. `later` has
-//! what 4624594 added, `stories` what comes with the next version, the others cbf6e5b.
+//! Backward-compatibility tests: every future version must keep the interfaces that past releases offer to programs.
+//! Most modules cover the release at commit cbf6e5b. `later` covers the additions in commit 4624594, and `stories`
+//! covers the text scripts of `client play`, which were released after that.
 //!
-//! The texts are literal: none comes from the project's own encoders or readers. A line here changes only if the
-//! released answer was wrong. Further fields may follow in every answer.
+//! The expected texts are literals, and do not come from the project's own encoders or parsers. Change one only if the
+//! released reply was wrong. Any reply may have additional fields at its end.
 
 mod compose;
 mod http;
@@ -13,10 +14,11 @@ mod programs;
 mod stories;
 mod versions;
 
-/// The number grows with each release; the text around it stays.
+/// The version number changes with each release, but the text around it must not.
 const NODE_VERSION: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
 
-/// Does the text have this form? `#` is a number, `*` anything up to the next space. More words may follow.
+/// Returns true if `text` matches `pattern`, optionally followed by more words. In a pattern, `#` matches a number, and
+/// `*` matches one or more characters up to the next space.
 fn matches_pattern(text: &str, pattern: &str) -> bool {
     let Some(first) = pattern.chars().next() else { return text.is_empty() || text.starts_with(' ') };
     let rest = match first {
@@ -32,7 +34,7 @@ fn assert_pattern(text: &str, pattern: &str) {
     assert!(matches_pattern(text, pattern), "expected {pattern}\ngot      {text}");
 }
 
-/// All these names are members of the JSON text.
+/// Asserts that `json` has a member for each of the whitespace-separated `names`.
 #[track_caller]
 fn assert_json_members(json: &str, names: &str) {
     for name in names.split_whitespace() {

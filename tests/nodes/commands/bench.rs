@@ -1,4 +1,4 @@
-//! `client bench` against real nodes: the nodes have what it says it did.
+//! Tests `client bench`, the load generator, against real nodes.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -29,7 +29,7 @@ fn bench_count_and_history_match_its_operations() {
         stderr.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
         "{stderr}"
     );
-    // They take less than the warm-up of a run without --count.
+    // All 400 writes must be counted, although they finish within the warm-up time of a run without --count.
     assert!(stdout.starts_with("writes        400  ") && stdout.contains("errors          0\n"), "{stdout}{stderr}");
     let log = lab.wait_for_equal_logs();
     assert!(log.len() == 400 && log.iter().all(|string| string.len() > 100), "{log:?}");
@@ -37,17 +37,21 @@ fn bench_count_and_history_match_its_operations() {
     let file = dir.path().join("history").display().to_string();
     let workload = ["--clients", "2", "--reads", "50%", "--seconds", "1", "--history", &file];
     let output = bench(&lab.peers(), &[&workload[..], &["--count", "2000000000"]].concat());
-    assert_eq!(output.status.code(), Some(2), "a history is bounded: {}", utf8(&output.stderr));
-    // That of an earlier run is replaced.
+    assert_eq!(output.status.code(), Some(2), "--history must reject a huge count: {}", utf8(&output.stderr));
+    // The history file of an earlier run is overwritten.
     fs::write(&file, "1 0 9 read ok \"of an earlier run\"\n").unwrap_or_else(|error| panic!("{error}"));
     let output = bench(&lab.peers(), &workload);
     assert_eq!(output.status.code(), Some(0), "{}", utf8(&output.stderr));
     let history = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{error}"));
+    // A line is `CLIENT START END write VALUE ok ENTRY` or `CLIENT START END read ok VALUE`.
     let operations: Vec<Vec<&str>> = history.lines().map(|line| line.splitn(6, ' ').collect()).collect();
     let written: Vec<&str> = operations.iter().filter(|fields| fields[3] == "write").map(|fields| fields[4]).collect();
     let mut reads = operations.iter().filter(|fields| fields[3] == "read").map(|fields| fields[5]).peekable();
     assert!(!written.is_empty() && reads.peek().is_some(), "{history}");
-    assert!(reads.all(|value| value == "none" || written.contains(&value)), "a read saw what nobody wrote\n{history}");
+    assert!(
+        reads.all(|value| value == "none" || written.contains(&value)),
+        "a read returned a value that was never written\n{history}"
+    );
     let parse_time = |field: &str| field.parse::<u64>().unwrap_or_else(|error| panic!("{field}: {error}"));
     assert!(operations.iter().all(|fields| parse_time(fields[1]) <= parse_time(fields[2])));
     lab.judge();

@@ -1,4 +1,5 @@
-//! `client cluster` with real nodes.
+//! Tests `client cluster`, which runs a local cluster without Docker, reads console commands such as `stop 1`, and
+//! serves the web UI (*the page*).
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -19,7 +20,7 @@ struct ClusterProcess {
     child: Child,
     stdin: Option<ChildStdin>,
     lines: Receiver<String>,
-    /// All lines so far.
+    /// The output lines that have been read so far.
     printed: Vec<String>,
     addresses: String,
     data_dir: TempDir,
@@ -36,7 +37,7 @@ impl ClusterProcess {
         ClusterProcess::start_with(client_command(&[]), size)
     }
 
-    /// The same with this program.
+    /// Like [`Self::start`], but appends the arguments to `command`, which must run the client.
     fn start_with(mut command: Command, size: u16) -> ClusterProcess {
         let base_port = free_ports(usize::from(size));
         let data_dir = TempDir::new();
@@ -53,7 +54,7 @@ impl ClusterProcess {
         ClusterProcess { child, stdin, lines, printed: Vec::new(), addresses: addresses.join(","), data_dir }
     }
 
-    /// Waits for a line with all these parts.
+    /// Waits for the next output line that contains all `parts`.
     fn wait_for_line(&mut self, parts: &[&str]) -> String {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -76,20 +77,20 @@ impl ClusterProcess {
         client_command(arguments).env("CLUSTER", &self.addresses).output().unwrap()
     }
 
-    /// The processes of the nodes, from the greeting.
+    /// Returns the process ids of the nodes, from the startup banner.
     fn node_pids(&self) -> Vec<String> {
         let banner = self.printed.iter().filter(|line| line.contains(" runs at "));
         banner.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
     }
 
-    /// Waits until its `size` nodes have ended. The system then releases the locks on their directories.
+    /// Waits until all `size` nodes have exited. The OS then releases the locks on their data directories.
     fn wait_for_nodes_to_exit(&self, size: usize) {
         let (pids, deadline) = (self.node_pids(), Instant::now() + TIMEOUT);
         assert_eq!(pids.len(), size);
         for node in 1..=size {
             let lock = fs::File::open(self.data_dir.path().join(format!("node_{node}/lock"))).unwrap();
             while lock.try_lock().is_err() {
-                assert!(Instant::now() < deadline, "node_{node} was left behind");
+                assert!(Instant::now() < deadline, "node_{node} is still running");
                 thread::sleep(Duration::from_millis(20));
             }
         }
@@ -112,7 +113,7 @@ fn wait_for_pids_to_exit(pids: &[String]) {
     for pid in pids {
         let path = format!("/proc/{pid}/cmdline");
         while fs::read_to_string(&path).is_ok_and(|cmdline| cmdline.contains("\0node\0--id=")) {
-            assert!(Instant::now() < deadline, "node process {pid} was left behind");
+            assert!(Instant::now() < deadline, "node process {pid} is still running");
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -143,13 +144,13 @@ fn cluster_serves_clients_and_runs_console_commands() {
         "{logs:?}"
     );
 
-    // Both at once, as a script would.
+    // Send both commands at once, as a script would.
     cluster.send_command("stop 1\nstart 1");
     cluster.wait_for_line(&["client", "node_1 restarted"]);
     cluster.wait_for_line(&["node_1  |", "START"]);
     cluster.wait_for_line(&["node_1  |", "COMMIT", "during the outage"]);
 
-    // What has scrolled away.
+    // `help` repeats the startup information, which may have scrolled off the screen.
     let page_line = cluster.printed.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
     cluster.send_command("help");
     let assignment = if cfg!(windows) { "$env:CLUSTER = \"" } else { "export CLUSTER=" };
@@ -173,7 +174,7 @@ fn nodes_exit_when_client_is_killed() {
     cluster.wait_for_nodes_to_exit(2);
 }
 
-/// As a person at a terminal: Ctrl-Z, `bg`, a look at the jobs, `fg`.
+/// Imitates a user who presses Ctrl-Z and then runs `bg`, `jobs` and `fg`.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(target_os = "linux")] // elsewhere a background job stops when it reads the terminal
@@ -191,7 +192,7 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     cluster.wait_for_line(&["client", "node_1 is killed"]);
 }
 
-/// A key of the terminal ends the whole process group. (Ctrl-C would not do here: a test in the background ignores it.)
+/// Ctrl-C signals the whole process group. This test sends SIGTERM instead, because background processes ignore SIGINT.
 #[cfg(unix)]
 #[test]
 fn temp_dir_is_removed_when_process_group_is_terminated() {
@@ -207,7 +208,7 @@ fn temp_dir_is_removed_when_process_group_is_terminated() {
     child.wait().unwrap();
     let deadline = Instant::now() + TIMEOUT;
     while count_entries() > 0 {
-        assert!(Instant::now() < deadline, "its folder was left behind");
+        assert!(Instant::now() < deadline, "the temporary directory was not removed");
         thread::sleep(Duration::from_millis(20));
     }
 }
@@ -225,7 +226,7 @@ fn cluster_exits_successfully_when_stdout_is_closed() {
     let mut first_line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    // The node may not have locked its directory yet, so only /proc can tell.
+    // The node may not have locked its directory yet, so only /proc shows whether it has exited.
     #[cfg(target_os = "linux")]
     wait_for_pids_to_exit(&[first_line.trim().rsplit(' ').next().unwrap().to_string()]);
 }
@@ -266,7 +267,7 @@ fn cluster_prints_page_url_or_reports_http_port_in_use() {
         "{stderr}"
     );
     assert!(output.stdout.is_empty());
-    assert_eq!(fs::read_dir(temp_dir.path()).unwrap().count(), 0, "it left something behind");
+    assert_eq!(fs::read_dir(temp_dir.path()).unwrap().count(), 0, "temporary files were not removed");
 }
 
 #[test]
@@ -276,7 +277,7 @@ fn node_restarts_after_client_binary_is_deleted() {
     let client_copy = dir.path().join("client");
     copy_program("client", &client_copy);
     let mut command = clean_command(&client_copy);
-    // As in the `cargo run` of another project, whose own `node` must stay as it is.
+    // Imitate `cargo run` in another project. The client must not use Cargo to build that project's `node` binary.
     command.env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", dir.path());
     let mut cluster = ClusterProcess::start_with(command, 1);
     cluster.wait_for_line(&["candidate -> leader"]);
@@ -307,7 +308,7 @@ fn cluster_exits_if_its_data_is_deleted() {
     assert!(stderr.ends_with("client: all nodes have exited\n"), "{stderr}");
 }
 
-/// The output is not read before `quit`, so some lines wait in the client, and the rest in the node.
+/// The test reads no output before `quit`, so some lines are still buffered in the client, and the rest in the node.
 #[test]
 fn quit_prints_pending_lines() {
     const STRINGS: usize = 12_500;
@@ -327,6 +328,7 @@ fn quit_prints_pending_lines() {
     assert_eq!(count, STRINGS, "last line: {:?}", printed.lines().last());
 }
 
+/// A mark is the line number and checksum at the end of a log line.
 #[test]
 fn marks_off_hides_marks_on_stdout_but_not_on_page() -> std::io::Result<()> {
     let port = free_port();

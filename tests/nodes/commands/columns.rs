@@ -1,4 +1,5 @@
-//! `client columns` on bad input. `client/commands/columns/tests.rs` has the columns.
+//! Tests the error handling of `client columns`, which shows log output with one column for each node. The layout is
+//! tested in `client/commands/columns/tests.rs`.
 
 use std::fs;
 use std::process::Stdio;
@@ -10,7 +11,7 @@ fn columns(arguments: &[&str]) -> std::process::Output {
     client(&[], &[&["columns"], arguments].concat())
 }
 
-/// Heartbeats, one in each millisecond: equal lines are one line that was saved twice.
+/// Returns `count` heartbeat log lines. They are 1 ms apart, because identical lines would be dropped as duplicates.
 fn heartbeats(count: usize) -> String {
     let time = |ms: usize| format!("12:00:{:02}.{:03}", ms / 1000, ms % 1000);
     let line = |ms| format!("{} node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n", time(ms));
@@ -46,14 +47,14 @@ fn columns_reports_invalid_input_with_hints() {
         "12:00:00.000 and 12:00:20.999",
     ];
     failed(&columns(&[&log, "--html", &page]), 1, &too_many_rows);
-    assert!(fs::read(&page).is_err(), "nothing is written");
+    assert!(fs::read(&page).is_err(), "the HTML file must not be created");
     let expected = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
     done_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &expected);
 
     failed(&columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]), 1, &["cannot write ", "page.html: "]);
 }
 
-/// `client columns … | head -1` is a normal end.
+/// This is the situation in `client columns … | head -1`.
 #[test]
 fn columns_exits_successfully_when_stdout_is_closed() {
     let dir = TempDir::new();

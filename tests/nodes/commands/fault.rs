@@ -1,4 +1,4 @@
-//! `client fault`, `partition`, `heal` and `split-vote` on real nodes: their effect, their words, their end.
+//! Tests the fault injection commands (`client fault`, `partition`, `heal` and `split-vote`) against real nodes.
 
 use std::process::{Output, Stdio};
 
@@ -12,7 +12,8 @@ fn run_client(lab: &Lab, arguments: &[&str]) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
-/// The output of a command that succeeds; standard error must be empty. A fix names the client as it was called.
+/// Runs the client, and asserts that it succeeds with empty stderr. Returns stdout, with the client's path shortened to
+/// `client`.
 #[track_caller]
 fn expect_success(lab: &Lab, arguments: &[&str]) -> String {
     let output = run_client(lab, arguments);
@@ -21,7 +22,7 @@ fn expect_success(lab: &Lab, arguments: &[&str]) -> String {
     without_client_path(&stdout)
 }
 
-/// The standard error of a command that fails.
+/// Runs the client, asserts that it exits with `code`, and returns stderr.
 #[track_caller]
 fn expect_failure(lab: &Lab, arguments: &[&str], code: i32) -> String {
     let output = run_client(lab, arguments);
@@ -63,7 +64,7 @@ fn faults_are_described_logged_and_shown_in_status() {
             lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
         });
     }
-    lab.wait_until("node 1 is back", || lab.status(1));
+    lab.wait_until("node 1 has restarted", || lab.status(1));
     for (arguments, expected_error) in [
         (&[][..], "fault expects a node"),
         (&["4", "heal"], "a number from 1 to 3, got \"4\""),
@@ -94,8 +95,8 @@ fn faults_are_described_logged_and_shown_in_status() {
     lab.wait_until("the status shows no problem", || (!expect_success(&lab, &["status"]).contains(": ")).then_some(()));
     assert_eq!(expect_success(&lab, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
 
-    // Without timers the roles stay as they are, so the last line depends only on the links.
-    let leader = lab.wait_until("a leader whose cluster has paused its timers", || {
+    // With the timers paused, no role changes, so the last line of the status depends only on the links.
+    let leader = lab.wait_until("there is a leader and all timers are paused", || {
         (1..=3).for_each(|node| _ = lab.fault(node, "timer on"));
         lab.wait_for_leader();
         (1..=3).for_each(|node| _ = lab.fault(node, "timer off"));
@@ -113,11 +114,11 @@ fn faults_are_described_logged_and_shown_in_status() {
     others.iter().for_each(|node| lab.kill(*node));
     let expected = "\nCannot commit: only 1 of 3 nodes answers, and a majority is 2.\n";
     lab.wait_until(expected, || expect_success(&lab, &["status"]).ends_with(expected).then_some(()));
-    // With one address, the client cannot know whether the other two nodes are running.
+    // With only one address, the client cannot determine whether the other two nodes are running.
     assert!(!expect_success(&lab, &["--cluster", &lab.address(leader).to_string(), "status"]).contains("commit:"));
 }
 
-/// The nodes say who they are: the place in the list says nothing.
+/// The client must identify each node by the id that it reports, not by its position in the address list.
 #[test]
 fn commands_reach_right_nodes_when_addresses_are_reordered() {
     let lab = Lab::start_with(3, &CALM);
@@ -132,7 +133,7 @@ fn commands_reach_right_nodes_when_addresses_are_reordered() {
     run(&["heal"]);
     let output = run_client(&lab, &["--cluster", &addresses, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&output.stderr).starts_with("-- node_3's local copy"), "{output:?}");
-    // The timers of a busy machine may fire late.
+    // Use a long delay, because timers may fire late on a busy machine.
     assert!(run(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
 }
 
@@ -162,16 +163,16 @@ fn partition_isolates_minority_until_healed() {
     let mut lab = Lab::start(5);
     let old_leader = lab.wait_for_leader();
     lab.append("together");
-    // The leader and one more on one side.
+    // The minority consists of the leader and one follower.
     let others = lab.others(old_leader);
     let join_ids = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let (minority, majority) = ([old_leader, others[0]], &others[1..]);
-    // An earlier partition leaves no trace.
+    // A new partition must replace an earlier one completely.
     expect_success(&lab, &["partition", &join_ids(&[old_leader])]);
     let stdout = expect_success(&lab, &["partition", &join_ids(&minority), &join_ids(majority)]);
     assert!(stdout.contains("no majority: cannot commit") && stdout.contains("a majority: can elect"), "{stdout}");
     assert_eq!(stdout.matches(" is cut off from node_").count(), 5, "{stdout}");
-    let new_leader = lab.wait_until("the large part has a leader", || {
+    let new_leader = lab.wait_until("the majority has a leader", || {
         majority.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
     });
     lab.wait_until("the old leader has stepped down", || {
@@ -180,13 +181,13 @@ fn partition_isolates_minority_until_healed() {
     });
     for node in minority {
         let count_connected = || lab.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("it hears its own part only", || (count_connected() == Some(1)).then_some(()));
+        lab.wait_until("the node is connected only to its own side", || (count_connected() == Some(1)).then_some(()));
     }
     lab.wait_for_lines(old_leader, "offline: cut by a fault", 1);
     lab.append("without two");
     assert_eq!(lab.log(old_leader).map(|log| log.len()), Some(1));
 
-    // The output names a dead node, and the others are healed all the same.
+    // With one node down, `heal` reports that node and still heals the others.
     lab.kill(minority[1]);
     let degraded = run_client(&lab, &["partition", &join_ids(&[minority[0], minority[1], majority[0]])]);
     let degraded = String::from_utf8_lossy(&degraded.stdout);
@@ -217,19 +218,19 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     let leader = lab.wait_for_leader();
     let others = lab.others(leader);
     let stdout = expect_success(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
-    assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each has one of the voters: {stdout}");
+    assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
     assert!(
         stdout.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")),
         "{stdout}"
     );
     let term =
         stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
-    let Some(term) = term else { lab.fail(&format!("no split: {stdout}")) };
+    let Some(term) = term else { lab.fail(&format!("no split vote: {stdout}")) };
     let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{stdout}");
     assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
     lab.wait_for_lines(1, "heal: ", 1);
-    assert!(lab.lines_with(1, "heal: ").len() == 1, "everything is healed once: {stdout}");
+    assert!(lab.lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
     assert_few_faults_and_no_restart(&lab);
     lab.judge();
     let leader = lab.wait_for_leader();
@@ -247,7 +248,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
 fn assert_few_faults_and_no_restart(lab: &Lab) {
     let count = |topic: &str| lab.all_events().iter().filter(|event| event.fact.topic() == topic).count();
     assert_eq!(count("START"), lab.size(), "{}", lab.story());
-    // One is that of `Lab::elect`.
+    // `Lab::elect` injects one fault, and the split vote may inject up to 25.
     assert!(count("FAULT") <= 1 + 25, "{}", lab.story());
 }
 

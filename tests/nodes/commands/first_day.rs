@@ -1,4 +1,5 @@
-//! Tests a new user's problems: typing mistakes, a full output, a node that hangs, waiting.
+//! Tests how the client handles the problems that a new user meets: typos, an unwritable standard output, unresponsive
+//! nodes, and long waits for a leader.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -11,7 +12,7 @@ use crate::common::played::*;
 use crate::common::{CALM, Lab, TempDir, free_port};
 use raft_lab::text::quote;
 
-/// Runs a command with this standard input.
+/// Runs the client against `node`, with `input` as its standard input.
 fn run_with_stdin(node: &Played, arguments: &[&str], input: &[u8]) -> Output {
     let mut command = command(&[&node.address], arguments);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -19,7 +20,7 @@ fn run_with_stdin(node: &Played, arguments: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// Accepts every write and every fault.
+/// Returns a mock leader that accepts every write and every fault.
 fn accepting_node() -> Played {
     Played::new(|line| match line.split(' ').next() {
         Some("status") => say(&STATUS_1.replace("size=3", "size=1")),
@@ -30,12 +31,12 @@ fn accepting_node() -> Played {
     })
 }
 
-/// Outputs on which each write fails. Only Linux has a device that is always full.
+/// Returns streams on which every write fails. Only Linux has a device that is always full.
 fn failing_outputs() -> Vec<Stdio> {
     vec![
         #[cfg(target_os = "linux")]
         File::options().write(true).open("/dev/full").unwrap().into(),
-        // A socket without a destination. A read-only file would not do, because std ignores EBADF on standard output.
+        // An unconnected socket. A read-only file would not work, because std ignores EBADF on standard output.
         #[cfg(unix)]
         std::os::fd::OwnedFd::from(std::os::unix::net::UnixDatagram::unbound().unwrap()).into(),
         #[cfg(windows)]
@@ -43,7 +44,7 @@ fn failing_outputs() -> Vec<Stdio> {
     ]
 }
 
-/// The change is done; its missing answer must not suggest otherwise.
+/// The operation has succeeded, so the error about standard output must not suggest that it failed.
 #[test]
 fn outcome_goes_to_stderr_when_stdout_fails() {
     let node = accepting_node();
@@ -75,7 +76,7 @@ fn outcome_goes_to_stderr_when_stdout_fails() {
     }
 }
 
-/// What was sent is waited for, and counted.
+/// The client must wait for the replies to the lines that it has already sent, and count them.
 #[test]
 fn append_reports_committed_count_when_stdout_is_closed() {
     let dir = TempDir::new();
@@ -104,12 +105,12 @@ fn dash_means_stdin_except_after_double_dash() {
     let empty = run_with_stdin(&node, &["append", "-"], b"");
     done(&empty, "");
     assert!(text(&empty.stderr).contains("nothing was appended") && text(&empty.stderr).contains("-i"));
-    // Windows puts this at the beginning of a file, and only there.
+    // Windows writes a byte order mark only at the start of a file, so only the first one is removed.
     let with_bom = run_with_stdin(&node, &["append", "-"], "\u{feff}first\n\u{feff}second\n".as_bytes());
     done(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
 }
 
-/// It accepts connections and says nothing, as a process under SIGSTOP. The client must not wait long for it.
+/// A frozen node accepts connections but never replies, like a process after SIGSTOP.
 #[test]
 fn client_skips_frozen_first_node() {
     let (frozen, live_leader) = (Played::new(|_| Reply::Hang), leader());
@@ -160,9 +161,9 @@ fn client_reports_long_wait_and_uncertain_outcome() {
     let output = client(&[&leaderless.address], &["--timeout", "4", "append", "x"]);
     let stderr = text(&output.stderr);
     assert!(stderr.starts_with("client: no leader yet (timeout 4 s)\n"), "{stderr}");
-    assert_eq!(stderr.matches(" yet").count(), 1, "once: {stderr}");
+    assert_eq!(stderr.matches(" yet").count(), 1, "expected exactly one progress message: {stderr}");
     let mut request_count = 0;
-    // It led when the string was sent.
+    // This node is the leader until it receives the append, and then closes the connection without a reply.
     let deposed_leader = Played::new(move |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
         "status" if request_count == 0 => say(STATUS_1),
@@ -210,7 +211,8 @@ fn commands_report_no_error_before_first_election() {
     assert!(stdout.ends_with(&format!("type `stop {leader}` in the terminal of `client cluster`.\n")), "{stdout}");
 }
 
-/// The follower names the leader after a long wait, and the leader answers at once.
+/// After a long election, the follower reports the new leader first. The leader replies promptly, so the client must
+/// not print "no answer yet".
 #[test]
 fn responsive_new_leader_causes_no_wait_warning() {
     let runs_without_warning = || {
@@ -236,7 +238,7 @@ fn responsive_new_leader_causes_no_wait_warning() {
         assert!(output.status.success(), "{output:?}");
         !text(&output.stderr).contains("no answer yet")
     };
-    // On a busy machine an answer may really be late.
+    // Allow three attempts, because a reply can really be late on a busy machine.
     assert!((0..3).any(|_| runs_without_warning()));
 }
 
@@ -266,7 +268,6 @@ fn node_name_comes_from_status_not_address_order() {
     assert!(table.contains("\nnode_1  down") && table.contains(&format!("{dead}: connection refused")), "{table}");
 }
 
-/// `--node 1` on a write: that node or none.
 #[test]
 fn write_with_node_flag_goes_only_to_that_node() {
     let follower = Played::new(|line| match line {
@@ -304,10 +305,10 @@ fn write_and_read_are_aliases_of_put_and_get() {
     failed(&client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
     failed(&client(&addresses, &["scenario", "0"]), 2, &["unknown scenario \"0\""]);
     let list = client(&addresses, &["scenario"]);
-    assert!(text(&list.stdout).contains("\n   3  "), "they are numbered: {}", text(&list.stdout));
+    assert!(text(&list.stdout).contains("\n   3  "), "the scenarios must be numbered: {}", text(&list.stdout));
 }
 
-/// Nobody reaches the client's own page there.
+/// A port inside the container is not reachable from the host, so the URL must point to the Compose service `web`.
 #[test]
 fn play_in_docker_image_prints_url_of_web_service() {
     let mut command = command(&[], &["play", "figure8", "--http-base", &free_port().to_string()]);
@@ -330,7 +331,7 @@ fn invalid_cluster_variable_is_reported() {
     failed(&output, 2, &["CLUSTER: expected host:port without http://", "localhost:8080"]);
 }
 
-/// A person at a node's port presses Enter, asks for help, and makes a mistake.
+/// Imitates a user of `nc` who sends blank lines, asks for help, and makes a syntax error.
 #[test]
 fn node_handles_hand_typed_requests() {
     let lab = Lab::start_with(1, &CALM);
@@ -338,14 +339,13 @@ fn node_handles_hand_typed_requests() {
     let answer = lab.ask(1, "\n  \nhelp\nappend \"x\"").unwrap();
     assert!(answer[0].starts_with("help one request per line: append \"text\""), "{answer:?}");
     assert!(answer[1].starts_with("ok "), "{answer:?}");
-    assert!(lab.lines_with(1, "CLIENT").is_empty(), "an empty line is no error: {}", lab.story());
+    assert!(lab.lines_with(1, "CLIENT").is_empty(), "a blank line must not be logged as an error: {}", lab.story());
     let answer = lab.ask(1, "append \"x\" \"y\"").unwrap();
     let expected_error = format!("found {}", quote(" \"y\""));
-    assert!(answer[0].contains(&expected_error), "escaped once: {answer:?}");
+    assert!(answer[0].contains(&expected_error), "the text must be escaped exactly once: {answer:?}");
     lab.wait_for_lines(1, &expected_error, 1);
 }
 
-/// `columns` asks the terminal for its width.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(unix)] // pseudo-terminals
@@ -358,10 +358,10 @@ fn columns_fit_terminal_width() {
     for node in 1..=3 {
         writeln!(file, "12:00:00.00{node} node_{node} t1  FOLLOWER  COMMIT     2@1 \"x\"").unwrap();
     }
-    // The time, then three columns of 16 characters; or of 62.
+    // The timestamp takes 13 characters, and the three nodes share the rest equally.
     for (terminal_width, expected) in [(61, 16), (199, 62)] {
         let terminal = Terminal::after(&format!("stty cols {terminal_width}"), &["columns", log.to_str().unwrap()]);
-        let width = terminal.wait_until("the names of the nodes", |rows| {
+        let width = terminal.wait_until("the header row", |rows| {
             let header = rows.iter().find(|row| row.starts_with("time (UTC)"))?;
             Some(header.find("node_2")? - header.find("node_1")?)
         });

@@ -1,4 +1,5 @@
-//! Tests `client put`, `get`, `keys` and `append --key`, against mock nodes and real ones.
+//! Tests `client put`, `get`, `keys`, `readmit` and `append`, against mock nodes and real nodes. Each key holds a list
+//! of strings. `readmit` makes the cluster trust a node again after it has lost its disk.
 
 use std::io::{Read, Write};
 use std::process::Stdio;
@@ -7,9 +8,10 @@ use std::thread;
 use crate::common::Lab;
 use crate::common::played::*;
 
+/// The end of a read reply: the node's applied index, and the seconds since its last contact with a leader or majority.
 const FRESHNESS: &str = "applied=7 heard=0.012";
 
-/// A leader that knows one session and answers all else with `handler`.
+/// Returns a mock leader that replies to `status` and `session`, and passes all other requests to `handler`.
 fn leader_with(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
     Played::with(STATUS_1, move |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { handler(line) })
 }
@@ -143,7 +145,7 @@ fn keys_reads_all_pages() {
     assert_eq!(text(&output.stderr), "-- there are no keys yet\n");
 }
 
-/// The first part of `get a` from this node's own copy.
+/// Returns a mock node that serves key `a` from its local copy, in two pages, and redirects all other requests.
 fn node_with_local_copy(status: &'static str, freshness: &'static str) -> Played {
     Played::new(move |line| match line {
         "status" => say(status),
@@ -168,7 +170,7 @@ fn stale_read_uses_one_node_and_names_it() {
     let expected_note = "-- node_2's local copy (follower of node_1, term 3): applied through 5, has not heard from a leader since it started\n\
                  -- it is at least 2 entries behind: index 7 is committed\n";
     assert_eq!(text(&output.stderr), expected_note);
-    assert!(leader.heard().iter().all(|line| line == "status"), "one copy is one node's");
+    assert!(leader.heard().iter().all(|line| line == "status"), "all pages must come from the same node");
     let output = client(&addresses, &["get", "a", "--node=1"]);
     done(&output, "\"old\"\n\"too\"\n");
     let expected_note = "-- node_1's local copy (leader, term 3): applied through 7, heard from a majority just now\n";
@@ -255,7 +257,7 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
         .unwrap();
     let mut input = child.stdin.take().unwrap();
     (1..=150).for_each(|n| writeln!(input, "line {n}").unwrap());
-    lab.wait_until("some lines are there", || {
+    lab.wait_until("the first lines are committed", || {
         lab.lines_with(leader, "COMMIT").iter().find(|line| line.contains("line 1")).cloned()
     });
     lab.kill(leader);
@@ -268,19 +270,19 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
     done(&client(&[&peers], &["get", "a"]), &lines);
 }
 
-/// Ctrl-C ends the client at once, and the log may have more strings than it has printed.
+/// Ctrl-C stops the client at once, so the log may contain more strings than the client has printed.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
     let lab = Lab::start(3);
     lab.wait_for_leader();
     let peers = lab.peers();
-    // As PowerShell saves it.
+    // UTF-16 with a byte order mark and CRLF, as PowerShell saves it.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();
     let input: Vec<u8> = format!("\u{feff}{input}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let start = |arguments: &[&str]| {
         let mut command = command(&[&peers], arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // The client may be killed before it has read all.
+        // Write in a thread and ignore errors, because the client may be killed before it has read all input.
         let (mut stdin, input) = (child.stdin.take().unwrap(), input.clone());
         thread::spawn(move || stdin.write_all(&input));
         child
@@ -298,7 +300,7 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
     let strings: Vec<&str> =
         text(&log.stdout).lines().filter_map(|line| line.split_once(' ')).map(|(_, string)| string).collect();
     assert_eq!(strings, (1..=500).map(|n| format!("\"line {n}\"")).collect::<Vec<_>>());
-    // Once more: the last answers are known, and nothing is appended.
+    // A second resume appends nothing. It resends the last 64 lines, and the nodes repeat their original replies.
     let resumed_again = start(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
     assert_eq!(text(&resumed_again.stderr), "client: skipping the first 436 lines, which are already appended\n");
     assert_eq!(

@@ -1,5 +1,5 @@
-//! Tests the commands of `client/commands`. `tests/nodes/exam.rs` tests the exam, and `tests/nodes/server.rs` tests
-//! `client web`.
+//! Tests the client's subcommands in `client/commands`. The tests of `client exam` are in `tests/nodes/exam.rs`, and
+//! those of `client web` are in `tests/nodes/server.rs`.
 
 mod bench;
 mod cluster;

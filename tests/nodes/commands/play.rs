@@ -1,4 +1,5 @@
-//! The arguments of `client play`, and those of `client cluster` that are about the page.
+//! Tests the arguments of `client play`, which shows a *story* (a text script of cluster events) in the web UI. Also
+//! tests the `--host` flag of `client cluster`.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
@@ -6,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::common::web::Web;
 use crate::common::{TempDir, free_ports, program};
 
-/// Starts the client in this folder. Returns its page, and the address that it has printed.
+/// Starts the client in `dir`. Returns its web server, and the output line that contains the URL.
 fn start_server(dir: &TempDir, arguments: &[&str]) -> (Web, String) {
     let base_port = free_ports(1);
     let mut command = Command::new(program("client"));
@@ -15,7 +16,7 @@ fn start_server(dir: &TempDir, arguments: &[&str]) -> (Web, String) {
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let url_line = output.by_ref().lines().map_while(Result::ok).find(|line| line.contains("for a browser: "));
     child.stdout = Some(output.into_inner());
-    (Web::beside(child, base_port), url_line.unwrap_or_else(|| panic!("{arguments:?} has printed no address")))
+    (Web::beside(child, base_port), url_line.unwrap_or_else(|| panic!("{arguments:?} printed no URL")))
 }
 
 #[test]
@@ -28,6 +29,7 @@ fn host_flag_allows_only_given_host() {
     }
 }
 
+/// A link encodes a story in its URL fragment, such as `story.lab.3..timer.2`, so it can resemble a file name.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
@@ -43,7 +45,7 @@ fn story_file_with_link_like_name_is_read_as_file() {
         let (_web, url_line) = start_server(&dir, &["play", "node.py", name]);
         assert!(url_line.ends_with("/#story.lab.3..timer.2"), "{name}: {url_line}");
     }
-    // A link of one line, which has two spaces after `lab`.
+    // No file has this name, so it is read as a link. It encodes one line, with two spaces after `lab`.
     let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
     assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
     let mut missing = Command::new(program("client"));

@@ -10,7 +10,7 @@ use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 use crate::common::played::{client, command, failed, nobody, text};
 use crate::common::{Lab, sample};
 
-/// Returns random strings, many with characters that need escapes, and the string with the longest possible line.
+/// Returns random strings, many of which need escapes. The last string has the longest possible quoted form.
 fn random_strings(max_bytes: usize) -> Vec<String> {
     let mut rng = Random::from_seed(sample::seed());
     let hidden: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
@@ -26,7 +26,8 @@ fn random_strings(max_bytes: usize) -> Vec<String> {
         .collect()
 }
 
-/// Writes `strings` with the protocol, saves them with `read_arguments`, and appends that file in each of its usual encodings.
+/// Writes `strings` through the line protocol, and saves the output of the read command to a file. Then appends that
+/// file three times: unchanged, as Notepad saves it, and as PowerShell saves it. Every copy must equal `strings`.
 fn assert_round_trip(
     strings: &[String],
     make_change: fn(&str) -> Change,

@@ -1,4 +1,6 @@
-//! `append - --resume` with an input or a key that differs from those of the interrupted command.
+//! Tests `client append - --resume SESSION`, which continues an interrupted append from standard input. The client must
+//! reject an input or a key that differs from that of the interrupted command. It skips the lines that are already
+//! appended, except for the last 64, which it replays.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
@@ -13,7 +15,7 @@ fn spawn_append(lab: &Lab, arguments: &[&str], input: &str) -> Child {
     child
 }
 
-/// Appends the lines, and returns the session.
+/// Appends the lines of `input`, and returns the session id.
 fn append(lab: &Lab, key_flags: &[&str], input: &str) -> String {
     let output = spawn_append(lab, key_flags, input).wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
@@ -42,6 +44,7 @@ fn resume_rejects_different_input() {
     let lab = Lab::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
         let session = append(&lab, key_flags, &rows(100));
+        // The replayed lines are 37 to 100. Earlier lines can be compared only in the log, not in another list.
         let edited_lines = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
         for line in edited_lines {
             let input = rows(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
@@ -52,9 +55,10 @@ fn resume_rejects_different_input() {
         }
         let output = resume(&lab, &session, key_flags, &rows(300));
         assert!(output.status.success() && !text(&output.stderr).contains("compared"), "{output:?}");
+        // The output has the 64 replayed lines and the 200 new lines.
         assert_eq!(text(&output.stdout).lines().count(), 264);
 
-        // The pipe broke inside a line.
+        // The input was cut off in the middle of a line.
         let session = append(&lab, key_flags, "pay 60");
         assert_rejected(
             &lab,
@@ -94,7 +98,7 @@ fn resume_succeeds_despite_writes_of_other_clients() {
     for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append(&lab, &["--key", key], &rows(10));
         assert!(lab.ask(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
-        // The other write comes after the replayed lines, then among them, then among the skipped lines.
+        // The other client's write lies first after the replayed lines, then among them, and then before them.
         for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
             let output = resume(&lab, &session, &["--key", key], &rows(count));
             assert!(output.status.success() && text(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));

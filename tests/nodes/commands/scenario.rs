@@ -1,4 +1,6 @@
-//! `client scenario`: plays stories with processes, the user's own ones too; its logs pass `client verify`.
+//! Tests `client scenario`, which runs a *story* on real node processes, and the text output of `client play`, which
+//! simulates one. A story is a text script of commands such as `timer 1`, and of assertions (*claims*) such as `see …`
+//! and `never …`. A *scenario* is a built-in story.
 
 use std::fs;
 use std::io::Write;
@@ -7,7 +9,7 @@ use std::process::{Output, Stdio};
 
 use crate::common::{CALM, Lab, TempDir, clean_command, played, program, with_plain_paths, without_client_path};
 
-/// Names and numbers stay: programs use them.
+/// Scripts select scenarios by name or number, so neither may change.
 const SCENARIOS: [&str; 19] = [
     "typical-run",
     "split-vote",
@@ -42,7 +44,7 @@ fn combined_output(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// The logs that a scenario has kept.
+/// Returns the paths of the log files that `--keep` writes for the scenario `name`.
 fn log_paths(keep_dir: &Path, name: &str, size: usize) -> Vec<String> {
     (1..=size).map(|node| keep_dir.join(name).join(format!("node_{node}.log")).display().to_string()).collect()
 }
@@ -50,7 +52,7 @@ fn log_paths(keep_dir: &Path, name: &str, size: usize) -> Vec<String> {
 #[test]
 fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     let keep_dir = TempDir::new();
-    // That of an earlier run is replaced.
+    // The log file of an earlier run must be replaced.
     let old_log = &log_paths(keep_dir.path(), "dead-leader", 1)[0];
     fs::create_dir(keep_dir.path().join("dead-leader")).unwrap();
     fs::write(old_log, "12:00:00.000 node_1 t9  LEADER    HEARTBEAT  sent to node_2\n").unwrap();
@@ -59,7 +61,7 @@ fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert_eq!(printed.lines().last(), Some("PASS dead-leader"), "{printed}");
     assert!(printed.lines().nth(1).is_some_and(|line| line.contains("On a temporary cluster")), "{printed}");
-    // Its output is one screen wide, and shows real lines of the nodes.
+    // The output fits on a wide screen, and quotes real log lines.
     assert!(printed.lines().all(|line| line.chars().count() <= 170), "{printed}");
     assert!(printed.lines().any(|line| line.contains(" LEADER    STATE ")), "{printed}");
 
@@ -91,7 +93,7 @@ fn list_shows_all_scenarios() {
     assert_eq!(listed, expected, "{printed}");
 }
 
-/// The first claim is wrong: the messages to node_3 still wait.
+/// The claim in line 8 is false, because nodes 1 and 2 have appended the string. Only node_3 has not received it yet.
 const CUSTOM_STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 hello\ndeliver 1->2\nsee 2: APPEND hello\nnever 3: APPEND hello\n\
                    never APPEND \"hello\"\ndeliver\nsee *: COMMIT \"hello\"\n";
 
@@ -107,7 +109,7 @@ fn custom_story_runs_from_file_or_stdin() {
     let expected = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": found a matching line: ");
     assert!(verdict.starts_with(&expected) && verdict.contains("APPEND     2@1 \"hello\" from client #"), "{verdict}");
 
-    // As Windows saves it, through standard input.
+    // Pass the story without the false claim through standard input, with a byte order mark and CRLF as on Windows.
     let fixed_story = CUSTOM_STORY.replace("never APPEND \"hello\"\n", "").replace('\n', "\r\n");
     let output = run_client(&["scenario", "-", "--quiet"], format!("\u{feff}{fixed_story}").as_bytes());
     assert_eq!((output.status.code(), &*combined_output(&output)), (Some(0), "PASS -\n"));
@@ -122,27 +124,27 @@ fn scenarios_run_on_live_cluster() {
     lab.append("before");
     let addresses: Vec<String> = (1..=lab.size()).map(|node| lab.address(node).to_string()).collect();
     let addresses = addresses.join(",");
-    // After the first one node_1 leads, and the second wants it to be elected.
+    // The first scenario leaves node_1 as the leader, and the second must nevertheless elect it again.
     let scenarios = ["typical-run", "dead-leader"];
     let mut command = played::command(&[&addresses], &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat());
     let output = command.output().unwrap();
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", lab.story());
     assert!(printed.contains("\n2 of 2 scenarios have passed\n"), "{printed}");
-    // A long path wraps this paragraph.
+    // Join the lines, because a long path changes where this paragraph wraps.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
     assert!(without_client_path(&introduction).contains("client heal"), "{printed}");
-    // The story's term 2 is the cluster's last one.
+    // The output must show the cluster's real term in place of the story's term 2.
     let term = lab.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
         assert!(term > 2 && printed.contains(&expected), "{expected} is not in\n{printed}");
     }
-    // Only the story's own crash has restarted a node.
+    // The only restarts are those of node_1, which the story itself crashes.
     assert_eq!([1, 2, 3].map(|node| lab.lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.story());
     let log: Vec<String> = (1..=3).flat_map(|node| lab.marked_lines(node)).collect();
     let report = combined_output(&run_client(&["verify", "-"], log.join("\n").as_bytes()));
     assert!(report.contains("not seen  dead follower") && !report.contains("stopped again"), "{report}");
-    // Nothing stays broken, and no process has ended for good.
+    // No fault remains, and all nodes are running.
     lab.append("afterwards");
     lab.wait_for_equal_logs();
     lab.judge();
@@ -176,10 +178,10 @@ fn scenario_waits_for_lagging_follower() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     lab.wait_for_equal_logs();
-    // The timer of node_1 fires first in the story, and it needs the whole log to win.
+    // Make node_1 lag. Its timer fires first in the story, and it can win only with a complete log.
     if leader == 1 {
         lab.fault(1, "cut 2 3").unwrap();
-        lab.wait_until("another leader", || lab.leader().filter(|leader| *leader != 1));
+        lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != 1));
     }
     lab.fault(1, "cut 2 3").unwrap();
     lab.append("node_1 lacks this");

@@ -1,4 +1,4 @@
-//! The commands that write for a terminal: `watch`, `cluster`, `columns` and `scenario`, with real nodes.
+//! Tests the terminal output of `client watch`, `cluster`, `columns` and `scenario`, in a pseudo-terminal.
 
 use std::process::Command;
 use std::time::Duration;
@@ -11,8 +11,8 @@ fn watch(lab: &Lab) -> Terminal {
     Terminal::start(&["--cluster", &lab.peers(), "watch"])
 }
 
-/// Nodes are shown from their START on: one that was down when the watch began, and one that is killed and revived.
-/// While nothing else happens, all heartbeats are one row.
+/// `watch` must show a node from its START line, whether the node starts late or restarts after a kill. Consecutive
+/// heartbeats must be merged into one row.
 #[test]
 #[ignore = "needs python3"]
 fn watch_shows_late_and_restarted_nodes() {
@@ -36,6 +36,7 @@ fn watch_shows_late_and_restarted_nodes() {
     watch.wait_for(restarted, &["^C"]);
 
     let rows = watch.rows();
+    // The first 9 characters of a row are its timestamp.
     let heartbeat_source = |row: &str| Some(row.get(9..)?.split_once(" HEARTBEAT ")?.0.to_string());
     for pair in rows.windows(2) {
         assert!(
@@ -46,16 +47,16 @@ fn watch_shows_late_and_restarted_nodes() {
     }
     let is_short = |row: &String| row.starts_with("-- ") || row.chars().count() <= 80;
     assert!(rows.iter().all(|row| is_short(row) && !row.contains(['\x1b', '#'])), "{}", rows.join("\n"));
-    assert_eq!(rows.last().map(String::as_str), Some("^C"), "the prompt has a row of its own");
+    assert_eq!(rows.last().map(String::as_str), Some("^C"), "the shell prompt must get its own row");
 }
 
-/// As docker-compose 1.29 makes one where the output goes into a file.
+/// docker-compose 1.29 creates such a terminal when its output is redirected to a file.
 #[test]
 #[ignore = "needs python3"]
 fn watch_prints_full_lines_on_terminal_without_width() {
     let lab = Lab::start(1);
     let watch = Terminal::after("stty cols 0 rows 24", &["--cluster", &lab.peers(), "watch"]);
-    lab.wait_until("a line in full", || {
+    lab.wait_until("watch prints an unabridged line", || {
         lab.append("x");
         watch
             .rows()
@@ -76,7 +77,7 @@ fn watch_starts_at_last_election_and_shows_truncated_string() {
     let mut client = lab.open(old_leader);
     client.send("append \"never committed\"").unwrap();
     lab.wait_for_lines(old_leader, "\"never committed\"", 1);
-    lab.wait_until("another leader", || lab.leader().filter(|leader| *leader != old_leader));
+    lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != old_leader));
 
     let watch = watch(&lab);
     let elected = watch.wait_for(0, &["STATE candidate -> leader"]);
@@ -101,13 +102,14 @@ fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
     let footer = format!("-- page: http://127.0.0.1:{http_port}/  commands: stop N, start N, help, quit");
     let elected = cluster.wait_for(0, &["STATE candidate -> leader"]);
     cluster.wait_for(elected, &["HEARTBEAT ", " in "]);
-    cluster.wait_until("the page in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
+    cluster.wait_until("the footer in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
     cluster.types("stop 3\n");
     let stopped = cluster.wait_for(elected, &["-- node_3 has exited"]);
     cluster.types("start 3\n");
     let started = cluster.wait_for(stopped, &["START node_3 of 3"]);
-    // It may have been the leader, and may win the next election.
+    // node_3 may have been the leader and may win the next election, so accept a COMMIT line in any role.
     cluster.wait_for(started, &["node_3", " COMMIT "]);
+    // The first row is the client's process id, from `echo $$`.
     send_signal("KILL", &[&cluster.rows()[0]]);
     cluster.wait_for_end();
 
@@ -118,22 +120,22 @@ fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
     assert!(fs::read_to_string(file).unwrap().contains("\nclient  | node_3 is killed\n"));
     let output = Command::new(program("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
-    // After kill -9 the file may end with a line whose cause, at another node, is missing.
+    // Exit code 3 (incomplete) is allowed: after kill -9, the file may have a line but lack its cause on another node.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
 }
 
-/// As with Ctrl-Z and `fg`.
+/// Imitates Ctrl-Z and `fg`.
 #[test]
 #[ignore = "needs python3"]
 fn watch_keeps_rows_written_while_it_was_suspended() {
-    // The signal comes long before the next row is due.
+    // Heartbeats are slow, so that the signal arrives long before `watch` prints the next row.
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
     let mut watch = Terminal::after("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peers(), "watch"]);
     watch.wait_for(0, &["HEARTBEAT ", " in "]);
     let pid = watch.rows()[0].clone();
     send_signal("STOP", &[&pid]);
     thread::sleep(Duration::from_millis(1500));
-    // The terminal echoes it.
+    // The terminal echoes this text, which stands in for the output of a shell.
     watch.types("of the shell\n");
     let typed = watch.wait_for(0, &["of the shell"]);
     send_signal("CONT", &[&pid]);
@@ -141,7 +143,7 @@ fn watch_keeps_rows_written_while_it_was_suspended() {
     assert_eq!(watch.rows()[typed], "of the shell");
 }
 
-/// As with `docker run -t`.
+/// `docker run -t` sets the terminal size only after the program has started.
 #[test]
 #[ignore = "needs python3"]
 fn commands_use_terminal_size_that_is_set_late() {

@@ -1,5 +1,6 @@
-//! `client verify`: true logs pass, logs made false on purpose fail, and the right property is named with the two
-//! lines.
+//! Tests `client verify`, which checks saved log output against Raft's properties. Its exit code is 0 (pass), 1
+//! (violation), 2 (invalid input) or 3 (incomplete output). A *mark* is the line number and checksum at the end of a
+//! log line, and a *hole* is a missing or altered part of the output.
 
 use std::fs;
 use std::io::Write;
@@ -13,14 +14,15 @@ use raft_lab::verify::logs::LogReader;
 
 const SETTINGS: &str = "election timeout 6-10 s, heartbeat every 2 s";
 
-/// The running checksum of the log of the story through 1@1 or 2@1.
+/// Returns the checksum of the replicated log in [`valid_log`], up to and including entry `index` (1 or 2).
 fn checksum(index: u64) -> String {
     let through_1 = chain(0, EntryId::new(1, 1), Content::Noop);
     let through_2 = chain(through_1, EntryId::new(2, 1), Content::Text("SET 5"));
     format!("{:08x}", if index == 1 { through_1 } else { through_2 })
 }
 
-/// A true story: node_1 leads t1 and dies, node_2 leads t2, node_1 comes back.
+/// Returns the unmarked log output of a correct run: node_1 leads term 1 and crashes, node_2 leads term 2, and node_1
+/// restarts.
 fn valid_log() -> String {
     let checksum = checksum(2);
     format!(
@@ -79,19 +81,19 @@ fn valid_log() -> String {
     )
 }
 
-/// The program's exit code and what it says, for these files' names and for standard input.
+/// Runs `client verify` with `input` as standard input. Returns the exit code, stdout and stderr.
 fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = clean_command(program("client"));
     command.arg("verify").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    // Who refuses the arguments does not read.
+    // Ignore errors, because the client exits without reading its input if the arguments are invalid.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     let Output { status, stdout, stderr } = child.wait_with_output().unwrap();
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
-/// The report on these lines, which must end with this code and say all this.
+/// Verifies `input`, and asserts the exit code and that the report contains all `parts`. Returns the report.
 #[track_caller]
 fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
     let (exit_code, report, stderr) = verify(&["-"], input);
@@ -112,7 +114,7 @@ fn valid_log_passes_with_full_checklist() {
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
-    assert!(report.lines().count() < 40, "more than a screen: {report}");
+    assert!(report.lines().count() < 40, "the report must fit on one screen: {report}");
 }
 
 #[test]
@@ -124,7 +126,7 @@ fn passing_report_states_limits_of_check() {
     assert_report(&marked(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
 }
 
-/// Ctrl-C and `up` stop a leader and its followers, too.
+/// Ctrl-C followed by `docker compose up` restarts all nodes. That must not count as a dead leader or follower.
 #[test]
 fn full_cluster_restart_is_not_dead_leader_or_follower() {
     let expected =
@@ -144,7 +146,7 @@ fn full_cluster_restart_is_not_dead_leader_or_follower() {
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
-/// A node that is stopped again at once can show nothing: the others are judged, and the run is whole.
+/// Such a node had no time to catch up. The other nodes are still checked, and the output counts as complete.
 #[test]
 fn node_stopped_right_after_restart_need_not_catch_up() {
     let recovered_state = format!("log through 2@1 sum={}, disk 0000000000000001\n", checksum(2));
@@ -153,7 +155,7 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     );
     let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
     assert_report(&marked(&valid_log().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
-    // For good: the others go on for longer than it could be silent.
+    // node_1 stays down. This is certain only after it has printed nothing for the maximum election timeout (10 s).
     let valid_log = valid_log();
     let (before, _) = valid_log.split_once("12:00:17.002").unwrap();
     let log_until = |time: &str| marked(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
@@ -165,8 +167,10 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     );
 }
 
-/// A property, a part of the story, and what takes its place, whose first line is false. Then an earlier line that it
-/// contradicts; none if it shows the fault alone. `client/wrong` has logs for the other properties.
+/// Edits of [`valid_log`] that each violate one property. `client/wrong` has logs for the other properties.
+///
+/// The fields are: the property, the text to replace, the replacement (whose first line is the violation), and part of
+/// the earlier line that the violation contradicts (empty if there is none).
 const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
     (
         "one vote per node",
@@ -242,7 +246,6 @@ fn violation_shows_property_and_conflicting_lines() {
     }
 }
 
-/// By a restart, and because a leader was elected without it.
 #[test]
 fn committed_entry_lost_in_restart_fails() {
     let text = valid_log()
@@ -261,7 +264,7 @@ fn committed_entry_lost_in_restart_fails() {
     assert_report(&marked(&text), 1, &["FAIL  a new leader has all committed entries"]);
 }
 
-/// After a contradiction each other property still gets its own verdict.
+/// The check continues after a violation, so that every property gets its own verdict.
 #[test]
 fn one_line_can_violate_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
@@ -276,7 +279,7 @@ fn one_line_can_violate_several_properties() {
 #[test]
 fn missing_or_altered_lines_are_reported_with_location() {
     let full_log = marked(&valid_log());
-    // One node alone, from the middle on, cut off at its end.
+    // Keep only the later lines of node_2. The last one is truncated below.
     let partial_log: String = full_log.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
     let partial_log = partial_log[partial_log.find("12:00:08").unwrap()..].trim_end();
     let expected = [
@@ -287,7 +290,7 @@ fn missing_or_altered_lines_are_reported_with_location() {
     assert_report(&partial_log[..partial_log.len() - 15], 3, &expected);
     let altered_log = full_log.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
     assert_report(&altered_log, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
-    // The lines in the manual are a part of one real run.
+    // The examples in the manual are an excerpt from a real run, so their marks must be valid.
     let report = assert_report(
         include_str!("../../../client/docs/log.md"),
         3,
@@ -310,7 +313,7 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["/"], "", "/ is a directory"),
         (&["-", "-"], "", "- is given twice"),
         (&["-"], "", "(stdin) contains no log lines. Save the log output with"),
-        // Of docker-compose, when there is no container.
+        // docker-compose prints this when there is no container.
         (&["-"], "Attaching to \n", "before you run `docker compose down`"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
@@ -321,12 +324,10 @@ fn invalid_arguments_or_input_are_rejected() {
         assert_eq!((code, &*report, stderr.lines().count()), (Some(2), "", 1), "{stderr}");
         assert!(stderr.contains(expected_error), "{stderr}");
     }
-    // The same log twice is one log.
     let (code, report, _) = verify(&[&log, "-"], &valid_log);
     assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
 }
 
-/// The verdict of several runs in one file is that of the worst.
 #[test]
 fn file_with_several_runs_gets_worst_verdict() {
     let second_run = marked(&valid_log().replace(" 000000000000000", " 100000000000000"));

@@ -1,5 +1,5 @@
-//! Tests the flags that name an output file: an existing file is replaced only if it is empty, or from the same
-//! command.
+//! Tests the flags that name an output file. An existing file may be replaced only if it is empty or was written by the
+//! same command.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use crate::common::TempDir;
 use crate::common::played::{client, done_with_path, failed, nobody};
 
 const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
-/// How the pages of cbf6e5b and 4624594 begin.
+/// The beginnings of the HTML files that the releases at commits cbf6e5b and 4624594 write.
 const OLD_PAGE_PREFIXES: [&str; 2] = [
     "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
      <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
@@ -18,7 +18,7 @@ const OLD_PAGE_PREFIXES: [&str; 2] = [
      <meta name=\"color-scheme\" content=\"light dark\">\n<title>raft-lab</title>\n",
 ];
 
-/// The shell gives the first name to the flag: `--csv node_*.py`.
+/// This happens by accident with `--csv node_*.py`, where the shell passes the first match as the flag's value.
 #[test]
 #[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn output_flags_do_not_overwrite_unrelated_files() {
@@ -31,7 +31,7 @@ fn output_flags_do_not_overwrite_unrelated_files() {
         "def is_leader():\n",
         "\n",
         "node_1  | 12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n",
-        // A person's own page, and tables that a spreadsheet has saved.
+        // A user's own HTML file, and CSV files that were saved by a spreadsheet program.
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<title>My raft-lab</title>\n",
         "\u{feff}file;starts;ok;findings\r\nnode_A.py;ok;1;asked her\r\n",
         "file,starts,ok,findings\nnode_A.py,ok,1,asked her\n",
@@ -73,7 +73,7 @@ fn old_html_file_is_replaced_only_on_success() {
     for old in OLD_PAGE_PREFIXES.into_iter().chain([""]) {
         fs::write(&page, old).unwrap();
         failed(&client(&[], &["columns", &not_a_log, "--html", &page]), 1, &["no log lines"]);
-        assert_eq!(fs::read_to_string(&page).unwrap(), old, "nothing was written");
+        assert_eq!(fs::read_to_string(&page).unwrap(), old, "the old file must be unchanged");
         for _ in 0..2 {
             let expected = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
             done_with_path(&client(&[], &["columns", &log, "--html", &page]), &expected);
@@ -81,7 +81,7 @@ fn old_html_file_is_replaced_only_on_success() {
             assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
         }
     }
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "no other file stays");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "no temporary file may remain");
 }
 
 #[test]
@@ -91,12 +91,12 @@ fn old_csv_file_is_kept_if_exam_cannot_run() {
     let [log, table, pages] =
         ["run.log", "grades.csv", "pages"].map(|name| dir.path().join(name).display().to_string());
     fs::write(&log, LOG).unwrap();
-    // The table of all checks of 4624594. Without python3 nothing is judged.
+    // The CSV header that the release at commit 4624594 writes. The exam fails below, because PATH has no python3.
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
     let mut exam = crate::common::played::command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
     failed(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no other file stays");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no temporary file may remain");
 }

@@ -1,5 +1,5 @@
-//! A client of the nodes' protocol: a session, numbered requests, and retries until the answer is certain. It has its
-//! own connection and may live in its own thread.
+//! A minimal client of the nodes' line protocol. It opens a session, numbers its writes, and retries each until the
+//! outcome is known. It has its own connection, so it can run in its own thread.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -11,46 +11,48 @@ use raft_lab::wire::client::{Answer, ErrorCode};
 
 use super::Connection;
 
-/// It waits no longer than this for a silent node.
+/// The time after which an unresponsive node is abandoned for the next one.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct Appender {
     nodes: Vec<SocketAddr>,
-    /// The node to ask.
+    /// The index in `nodes` of the node that receives the next request.
     current: usize,
     connection: Option<Connection>,
     session: String,
-    /// How many writes it has begun.
+    /// The sequence number of the latest write.
     last_sequence: u64,
 }
 
 impl Appender {
-    /// A client that begins with the node at `first`, from 0.
+    /// Creates a client that tries `nodes[first]` first. The index wraps around.
     pub fn new(nodes: Vec<SocketAddr>, first: usize) -> Appender {
         Appender { current: first % nodes.len(), nodes, connection: None, session: String::new(), last_sequence: 0 }
     }
 
-    /// Appends a string exactly once. The error names a forbidden answer, or says that the deadline has passed.
+    /// Appends a string exactly once. Fails on an unexpected reply, or when the deadline has passed.
     pub fn append(&mut self, text: &str, deadline: Instant) -> Result<EntryId, String> {
         self.write("append", &quote(text).to_string(), deadline)
     }
 
-    /// The same for any change, whose session and number come after its first word.
+    /// Like [`Self::append`], but for any write. Sends `VERB SESSION SEQUENCE ARGUMENTS`.
     pub fn write(&mut self, verb: &str, arguments: &str, deadline: Instant) -> Result<EntryId, String> {
         if self.session.is_empty() {
             let answer = self.request_with_retries("session", deadline)?;
-            let Answer::Session(session) = answer else { return Err(format!("session: {answer:?}")) };
+            let Answer::Session(session) = answer else {
+                return Err(format!("unexpected reply to session: {answer:?}"));
+            };
             self.session = session.to_string();
         }
         self.last_sequence += 1;
         let request = format!("{verb} {} {} {arguments}", self.session, self.last_sequence);
         match self.request_with_retries(&request, deadline)? {
             Answer::Appended(id) => Ok(id),
-            other => Err(format!("{request} was answered with {other:?}")),
+            other => Err(format!("unexpected reply to {request}: {other:?}")),
         }
     }
 
-    /// Asks one node after the other, until the answer is certain.
+    /// Follows redirects and tries the nodes in turn, until a reply is final.
     fn request_with_retries(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
         loop {
             let next = match self.try_request(request) {
@@ -64,7 +66,7 @@ impl Appender {
                 Some(answer) => return Ok(answer),
             };
             if Instant::now() > deadline {
-                return Err(format!("{request} was not done in time"));
+                return Err(format!("{request} timed out"));
             }
             if next.is_none() {
                 // An election may be under way.
@@ -75,7 +77,7 @@ impl Appender {
         }
     }
 
-    /// One request and its answer, if there is one.
+    /// Sends the request once. Returns `None` if no valid reply arrives.
     fn try_request(&mut self, request: &str) -> Option<Answer> {
         if self.connection.is_none() {
             let connection = Connection::open(self.nodes[self.current]).ok()?;
@@ -84,7 +86,7 @@ impl Appender {
         }
         let connection = self.connection.as_mut()?;
         connection.send(request).ok()?;
-        // Without a newline it may be half of an answer: `ok 1` of `ok 12@3`.
+        // A line without a newline may be truncated, such as `ok 1` instead of `ok 12@3`.
         Answer::decode(connection.whole_line().ok()?.strip_suffix('\n')?).ok()
     }
 }

@@ -1,5 +1,5 @@
-//! Headless Chromium over WebDriver, which is HTTP and JSON: chromedriver as a process, a session for each test.
-//! `CHROMIUM` is the path of another browser binary, such as `chromium-headless-shell`.
+//! A minimal WebDriver client for testing the web UI in headless Chromium. Each [`Browser`] has its own chromedriver
+//! process and session. Set `CHROMIUM` to the path of another browser binary, such as `chromium-headless-shell`.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -20,11 +20,12 @@ const CHROMIUM_FLAGS: [&str; 7] = [
     "--disable-gpu",
     "--disable-dev-shm-usage",
     "--window-size=1280,720",
-    // The address bar and a spare renderer are never used, but take half of the CPU time of a start.
+    // The address bar and a spare renderer are never used, but take half of the CPU time at startup.
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
 ];
 
-/// The driver ends with its standard input, however the test ends; and the browser with the pipe to its driver.
+/// The shell kills the driver when standard input closes, even if the test is killed. The browser then exits too,
+/// because its pipe to the driver closes.
 #[cfg(unix)]
 fn driver_command(port: u16) -> Command {
     let mut command = Command::new("sh");
@@ -43,10 +44,10 @@ fn driver_command(port: u16) -> Command {
 pub struct Browser {
     driver: Child,
     port: u16,
-    /// The connection to the driver, for the next request.
+    /// The keep-alive connection to the driver, reused by the next request.
     idle_connection: Cell<Option<BufReader<TcpStream>>>,
     session: String,
-    /// What the browser writes.
+    /// The browser's temporary directory.
     dir: TempDir,
 }
 
@@ -60,7 +61,7 @@ impl Browser {
         let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
         let deadline = Instant::now() + PATIENCE;
         while let Err(error) = browser.http_request("GET", "/status", "") {
-            assert!(Instant::now() < deadline, "chromedriver does not answer at port {port}: {error}");
+            assert!(Instant::now() < deadline, "chromedriver is not responding on port {port}: {error}");
             thread::sleep(Duration::from_millis(20));
         }
         // With an empty path, chromedriver finds the browser itself.
@@ -75,7 +76,7 @@ impl Browser {
         browser
     }
 
-    /// One request; returns the value in the answer.
+    /// Sends a WebDriver request, and returns the `value` member of the response.
     fn request(&self, method: &str, path: &str, body: &str) -> Json {
         let response = self.http_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         let value = member(&Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}")), "value");
@@ -121,7 +122,7 @@ impl Browser {
         self.session_request("POST", "/goog/cdp/execute", &format!(r#"{{"cmd":"{command}","params":{parameters}}}"#))
     }
 
-    /// What a screen reader gets: the role and the name of all that is on the page.
+    /// Returns the role and name of every element that is exposed to screen readers.
     pub fn accessible(&self) -> Vec<(String, String)> {
         let tree = self.devtools("Accessibility.getFullAXTree", "{}");
         let Some(Json::Array(nodes)) = member(&tree, "nodes") else { panic!("no nodes in {tree}") };
@@ -136,7 +137,7 @@ impl Browser {
         self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
-    /// The user's preference in a media query, like `prefers-color-scheme`.
+    /// Sets a CSS media feature, such as `prefers-color-scheme`.
     pub fn prefer(&self, name: &str, value: &str) {
         self.devtools(
             "Emulation.setEmulatedMedia",
@@ -144,12 +145,12 @@ impl Browser {
         );
     }
 
-    /// From now on the page counts as focused, also while Tab passes through the browser's own controls.
+    /// Keeps the page focused, even while Tab moves through the browser's own controls.
     pub fn keep_focused(&self) {
         self.devtools("Emulation.setFocusEmulationEnabled", r#"{"enabled":true}"#);
     }
 
-    /// From now on the page reaches no server.
+    /// Makes all further network requests fail.
     #[cfg(unix)]
     pub fn go_offline(&self) {
         let offline = r#"{"offline":true,"latency":0,"downloadThroughput":0,"uploadThroughput":0}"#;
@@ -157,24 +158,24 @@ impl Browser {
         self.devtools("Network.emulateNetworkConditions", offline);
     }
 
-    /// From now on requests for addresses that match one of these patterns fail.
+    /// Makes requests fail if their URL matches one of the patterns.
     pub fn block(&self, patterns: &[&str]) {
         self.devtools("Network.enable", "{}");
         self.devtools("Network.setBlockedURLs", &format!(r#"{{"urls":{patterns:?}}}"#));
     }
 
-    /// From the next page on no script runs.
+    /// Disables JavaScript, starting with the next page load.
     pub fn run_no_scripts(&self) {
         self.devtools("Emulation.setScriptExecutionDisabled", r#"{"value":true}"#);
     }
 
-    /// Runs a script in each page that opens, before its own.
+    /// Runs `script` on every page load, before the page's own scripts.
     pub fn run_first(&self, script: &str) {
         let source = Json::members([("source", Json::string(script))]);
         self.devtools("Page.addScriptToEvaluateOnNewDocument", &source.to_string());
     }
 
-    /// From the next page on each frame comes late, as on a busy machine.
+    /// Delays each animation frame, as on a busy machine. Takes effect with the next page load.
     pub fn delay_frames(&self) {
         self.run_first(
             "{ const frame = requestAnimationFrame;
@@ -192,17 +193,17 @@ impl Browser {
         to_text(&self.session_request("POST", "/execute/sync", &body.to_string()))
     }
 
-    /// The value of an expression, as text.
+    /// Evaluates a JavaScript expression, and returns its value as text.
     pub fn value(&self, expression: &str) -> String {
         self.run(&format!("return {expression}"))
     }
 
-    /// Waits until the expression is true on the page, and then for the next frame, because the page draws a change of
-    /// its data only then. An exception counts as false: the page may still lack what the expression looks at.
+    /// Waits until the expression is true, and then for the next frame, in which the page draws the change. An
+    /// exception counts as false, because the elements that the expression uses may not exist yet.
     #[track_caller]
     pub fn wait(&self, expression: &str) {
         let deadline = Instant::now() + PATIENCE;
-        // A promise for the frame would fail if the page loads again meanwhile. A tab in the background gets no frames.
+        // This polls a flag, because a promise would be rejected if the page reloads. A hidden tab gets no frames.
         let script = format!(
             "if (!globalThis.awaitedFrame) {{
                  try {{ if (!({expression})) return false }} catch (error) {{ return String(error) }}
@@ -216,12 +217,16 @@ impl Browser {
             if result == "true" {
                 return;
             }
-            assert!(Instant::now() < deadline, "never: {expression}\nlast result: {result}\n{}", self.story());
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for: {expression}\nlast result: {result}\n{}",
+                self.story()
+            );
             thread::sleep(Duration::from_millis(30));
         }
     }
 
-    /// Presses keys, as a person at the keyboard would.
+    /// Presses and releases each key in turn.
     pub fn press(&self, keys: &str) {
         let actions: Vec<Json> = keys
             .chars()
@@ -240,7 +245,7 @@ impl Browser {
         );
     }
 
-    /// The warnings and errors on the console.
+    /// Returns the warnings and errors on the browser console.
     pub fn console(&self) -> Vec<String> {
         match self.session_request("POST", "/se/log", r#"{"type":"browser"}"#) {
             Json::Array(entries) => {
@@ -250,13 +255,13 @@ impl Browser {
         }
     }
 
-    /// The page's last lines, and what it shows.
+    /// Returns the last log lines that the page has received and its visible text, for failure messages.
     pub fn story(&self) -> String {
         self.run("return Page.run.tape.lines.filter(l => !l.kind.startsWith('beat')).slice(-40).map(l => l.raw).join('\\n') + '\\n' + document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText")
     }
 }
 
-/// A string as it is, anything else as JSON.
+/// Returns a JSON string without quotes, and any other value as JSON text.
 fn to_text(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
@@ -270,8 +275,8 @@ impl Drop for Browser {
         drop(self.driver.stdin.take());
         #[cfg(windows)]
         let _ = self.driver.kill();
-        // Each process of the browser has this pipe, and the last ones write to the directory after the driver has
-        // ended.
+        // All browser processes inherit this pipe, so its end shows that they have exited. Some still write to the
+        // directory after the driver has exited.
         let _ = self.driver.stdout.take().map(|mut pipe| io::copy(&mut pipe, &mut io::sink()));
         let _ = self.driver.wait();
         let _ = fs::remove_dir_all(self.dir.path());

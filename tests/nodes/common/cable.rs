@@ -1,4 +1,4 @@
-//! A TCP proxy that a test can cut, and that counts its traffic.
+//! A TCP proxy that counts its traffic, and that a test can cut to simulate a broken link.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -9,14 +9,16 @@ use std::thread;
 pub struct Cable {
     port: u16,
     is_up: Arc<AtomicBool>,
+    /// Both sockets of every proxied connection.
     sockets: Arc<Mutex<Vec<TcpStream>>>,
-    /// The traffic to the server, and from it.
+    /// Index 0 is the traffic to the server, and index 1 is the traffic from the server.
     traffic: [Arc<Traffic>; 2],
 }
 
 #[derive(Default)]
 struct Traffic {
     bytes: AtomicUsize,
+    /// The number of connections on which this direction has ended.
     closed: AtomicUsize,
 }
 
@@ -33,7 +35,7 @@ impl Cable {
         let (is_up, sockets, traffic) = (proxy.is_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                // Under this lock, so that a cut reaches every connection.
+                // Hold the lock during setup, so that `cut` cannot miss this connection.
                 let mut sockets = sockets.lock().unwrap();
                 if !is_up.load(Ordering::SeqCst) {
                     continue;
@@ -75,7 +77,7 @@ impl Cable {
         format!("http://localhost:{}{path}", self.port)
     }
 
-    /// Ends all connections; new ones are closed at once.
+    /// Closes all connections. Until [`Cable::mend`] is called, new connections are closed at once.
     pub fn cut(&self) {
         let mut sockets = self.sockets.lock().unwrap();
         self.is_up.store(false, Ordering::SeqCst);

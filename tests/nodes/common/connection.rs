@@ -1,4 +1,4 @@
-//! A raw connection to a node.
+//! A line-based TCP connection to a node, with timeouts.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -22,7 +22,7 @@ impl Connection {
         Ok(Connection { reader: BufReader::new(stream.try_clone()?), stream })
     }
 
-    /// Sends lines; adds the last newline if it is missing.
+    /// Sends one or more lines, and adds the final newline if it is missing.
     pub fn send(&mut self, lines: &str) -> io::Result<()> {
         let end = if lines.ends_with('\n') { "" } else { "\n" };
         self.stream.write_all(format!("{lines}{end}").as_bytes())
@@ -32,12 +32,12 @@ impl Connection {
         self.stream.write_all(bytes)
     }
 
-    /// The next line, without its newline; empty at the end of the stream.
+    /// Reads the next line, without its newline. Returns an empty string at the end of the stream.
     pub fn line(&mut self) -> io::Result<String> {
         Ok(self.whole_line()?.trim_end_matches('\n').to_string())
     }
 
-    /// The next line with its newline; without one if the stream ended in the middle of it.
+    /// Reads the next line, including its newline. The newline is missing if the stream ends within the line.
     pub fn whole_line(&mut self) -> io::Result<String> {
         let mut line = String::new();
         self.reader.read_line(&mut line)?;
@@ -45,8 +45,8 @@ impl Connection {
     }
 }
 
-/// Runs `read` while another thread sends one byte in each `interval`. A loop of short reads would not do: on Windows a
-/// socket must not be used again after a timeout.
+/// Runs `read` while another thread sends one byte per `interval`. Alternating writes with reads that time out would
+/// not work, because on Windows a socket must not be used again after a timeout.
 pub fn while_trickling<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
         let (_stop_on_drop, stopped) = channel::<()>();

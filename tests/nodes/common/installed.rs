@@ -1,11 +1,11 @@
-//! Programs that some tests need besides Rust. Such a test is marked `#[ignore = "needs …"]`.
+//! Checks for external programs that some tests need. Such tests are marked `#[ignore = "needs …"]`.
 
 use std::process::{Command, Stdio};
 
-/// The command of Python. On Windows, `python3` is a stub that offers to install it, even if it is installed.
+/// The name of the Python interpreter. On Windows, `python3` only opens an installer, even if Python is installed.
 pub const PYTHON: &str = if cfg!(windows) { "python" } else { "python3" };
 
-/// Fails the test if the program does not run.
+/// Fails the test if `program` is not installed.
 #[track_caller]
 pub fn require(program: &str) {
     let status = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();

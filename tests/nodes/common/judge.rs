@@ -1,5 +1,5 @@
-//! Judges a run by the nodes' output, as the lab's grader does: every line must read as an event, and together they
-//! must not contradict Raft's properties.
+//! Checks a test run from the nodes' log output. Every line must parse as an event, and the events must not violate
+//! Raft's properties.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use raft_lab::verify::property::Violation;
 
 use super::Lab;
 
-/// Times of day in the log start again at midnight.
+/// Timestamps are times of day, so they wrap around at midnight.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl Lab {
-    /// A node's log so far as events, of all its lives. Fails the test if a line is no event. Only the last line of a
-    /// life may be cut off: `kill -9` may come in the middle of a write.
+    /// Parses the log lines of all runs of a node. Fails the test on an invalid line, except for the last line of a
+    /// run, which `kill -9` may have truncated.
     pub fn events(&self, node: usize) -> Vec<Event> {
         let lines = self.lines(node);
         let mut events = Vec::with_capacity(lines.len());
@@ -30,12 +30,12 @@ impl Lab {
         events
     }
 
-    /// How many events of a node satisfy a condition.
+    /// Counts the events of a node that satisfy `predicate`.
     pub fn count(&self, node: usize, predicate: impl Fn(&Event) -> bool) -> usize {
         self.events(node).iter().filter(|event| predicate(event)).count()
     }
 
-    /// The events of all nodes in the order of their times, each node's in its own order.
+    /// Returns the events of all nodes, sorted by time. The events of each node keep their order.
     pub fn all_events(&self) -> Vec<Event> {
         let mut all = Vec::new();
         for node in 1..=self.size() {
@@ -52,7 +52,7 @@ impl Lab {
         all.into_iter().map(|(_, event)| event).collect()
     }
 
-    /// What the lines of all nodes contradict.
+    /// Returns the violations of Raft's properties in the output of all nodes.
     pub fn violations(&self) -> Vec<Violation> {
         let mut audit = Audit::new();
         let mut violations: Vec<Violation> =
@@ -61,42 +61,42 @@ impl Lab {
         violations
     }
 
-    /// Fails the test if the lines contradict Raft's properties, or their own roles.
+    /// Fails the test if the output violates one of Raft's properties, or if a line contradicts its node's role.
     pub fn judge(&self) {
         if let Some(violation) = self.violations().first() {
             let earlier = violation.earlier.as_ref().map_or(String::new(), |event| format!("\nearlier: {event}"));
             self.fail(&format!("{violation}{earlier}\nline:    {}", violation.event));
         }
         if let Some(event) = self.all_events().into_iter().find(contradicts_its_role) {
-            self.fail(&format!("this line contradicts its role: {event}"));
+            self.fail(&format!("this line is impossible in the node's role: {event}"));
         }
     }
 
-    /// The leader of each term, in the order of the terms. Fails the test if a term has two.
+    /// Returns the leader of each term, sorted by term. Fails the test if a term has two leaders.
     pub fn leaders(&self) -> Vec<(Term, NodeId)> {
         let wins = self.all_events().into_iter().filter(won);
         let mut leaders: Vec<(Term, NodeId)> = wins.map(|event| (event.term, event.node)).collect();
         leaders.sort();
         if let Some(pair) = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-            self.fail(&format!("two leaders of one term: {pair:?}"));
+            self.fail(&format!("two leaders in one term: {pair:?}"));
         }
         leaders
     }
 
-    /// The newest term in any node's log.
+    /// Returns the newest term in the log output of any node.
     pub fn newest_term(&self) -> Term {
         self.all_events().iter().map(|event| event.term).max().unwrap_or(0)
     }
 }
 
-/// Is it a CLIENT line that a node of this role cannot log? The audit checks the roles of the other lines.
+/// Returns true for a CLIENT line that is impossible in the node's role. [`Audit`] checks this for all other lines.
 fn contradicts_its_role(event: &Event) -> bool {
     let Fact::Client { text } = &event.fact else { return false };
     (text.contains(" redirected to node_") && event.role != Role::Follower)
         || (text.contains(" refused: no leader is known") && event.role == Role::Leader)
 }
 
-/// Did the node become leader with this event?
+/// Returns true if the event is a node's transition to leader.
 pub fn won(event: &Event) -> bool {
     event.role == Role::Leader && matches!(event.fact, Fact::State { .. })
 }

@@ -1,5 +1,8 @@
-//! Real nodes as processes, for tests: they start on loopback with short timers, are killed, paused, revived, and asked
-//! over raw sockets. A dropped [`Lab`] frees everything, and a test that fails prints the nodes' logs.
+//! Shared helpers for tests with real node processes. [`Lab`] starts a cluster on loopback with short timers, and can
+//! kill, pause, restart and query its nodes.
+//!
+//! *The log* is the replicated log, and *log lines* are a node's standard output. A *mark* is the line number and
+//! checksum at the end of a log line.
 
 pub mod appender;
 pub mod browser;
@@ -41,16 +44,15 @@ pub use programs::{
 #[cfg(unix)]
 pub use unix::send_signal;
 
-/// How long anything may take before a test calls it broken. A machine that builds and tests many things at once is
-/// slow.
+/// The time limit for any wait in a test. It is generous, because a machine that runs many builds and tests is slow.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// No election may happen while a test looks for one.
+/// An election timeout so long that no election happens while a test checks that there is none.
 pub const PATIENT: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
-/// The timers of the nodes, unless a test sets others.
+/// The default timer settings of the nodes.
 pub const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-/// For tests that count, or name terms: no election even if the machine is busy for most of a second.
+/// For tests that count events or expect specific terms: a stall of most of a second causes no election.
 pub const CALM: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 
 static COUNTER: AtomicUsize = AtomicUsize::new(0);
@@ -61,12 +63,12 @@ pub fn copy_folder(from: &Path, to: &Path) {
     for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         // The lock file is empty, and Windows refuses to read it while its node runs.
         let bytes = if file.file_name() == "lock" { Vec::new() } else { std::fs::read(file.path()).unwrap() };
-        // The copy may be written, whatever the original.
+        // Unlike `fs::copy`, this creates a writable file even if the original is read-only.
         std::fs::write(to.join(file.file_name()), bytes).unwrap();
     }
 }
 
-/// A temporary directory, removed at the end unless the test fails.
+/// A temporary directory. It is removed on drop, unless the test has failed.
 pub struct TempDir(PathBuf);
 
 impl TempDir {
@@ -86,25 +88,25 @@ impl TempDir {
 impl Drop for TempDir {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("kept: {}", self.0.display());
+            eprintln!("kept the temporary directory {}", self.0.display());
         } else {
             let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 }
 
-/// A free port on loopback, below the range of outgoing connections: a node that comes back must find its port free.
+/// Returns a free loopback port. It is below the ephemeral range, so that it is still free when a node restarts.
 pub fn free_port() -> u16 {
     free_ports(1)
 }
 
-/// The first of `count` such ports in a row. This process gives each port only once.
+/// Returns the first of `count` consecutive free ports. Within this process, no port is returned twice.
 pub fn free_ports(count: usize) -> u16 {
     loop {
         let number = COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
         let first = 12_000 + (number % 18_000) as u16;
-        // A listener could live on for a moment, in a process that another test starts.
-        // A listener on loopback accepts at once, but Windows takes 2 s to refuse.
+        // Probe by connecting, not by binding: a child process of another test could briefly inherit the listener. The
+        // timeout is short, because an open port accepts at once, but Windows takes 2 s to refuse a connection.
         let connect = |port| TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), Duration::from_millis(50));
         if (first..first + count as u16).all(|port| connect(port).is_err()) {
             return first;
@@ -115,21 +117,21 @@ pub fn free_ports(count: usize) -> u16 {
 /// One node's process.
 struct Process {
     child: Child,
-    /// Held open: the node ends when it closes, so no node outlives the tests.
+    /// The node exits when this pipe closes, so no node outlives the tests.
     stdin: Option<ChildStdin>,
     readers: Vec<JoinHandle<()>>,
 }
 
-/// A node: its process, if it runs, and the output of all its processes so far.
+/// A node's current process, if any, and the output of all its runs so far.
 struct Node {
     process: Option<Process>,
     lines: Arc<Mutex<Vec<String>>>,
     errors: Arc<Mutex<Vec<String>>>,
-    /// The process is stopped, as by a debugger.
+    /// True while the process is stopped by SIGSTOP.
     paused: AtomicBool,
 }
 
-/// A cluster of real processes.
+/// A cluster of node processes. Dropping it kills the nodes and, unless the test has failed, deletes their data.
 pub struct Lab {
     nodes: Vec<Node>,
     ports: Vec<u16>,
@@ -143,7 +145,7 @@ impl Lab {
         Lab::start_with(size, &[])
     }
 
-    /// The same with more settings, as environment variables.
+    /// Like [`Lab::start`], with additional environment variables for the nodes.
     pub fn start_with(size: usize, settings: &[(&str, &str)]) -> Lab {
         let mut lab = Lab::prepare(size, settings);
         (1..=size).for_each(|node| lab.start_node(node));
@@ -151,8 +153,9 @@ impl Lab {
         lab
     }
 
-    /// Three [`PATIENT`] nodes whose leader is node 1. If it fails, only one of the others times out, because the
-    /// timeout of node 3 has a range of ten minutes. With equal ranges, both would in about one run of a hundred.
+    /// Starts three nodes with [`PATIENT`], and node 1 as the leader. Node 3 gets a timeout range of ten minutes, so
+    /// that only node 2 times out if the leader fails. With equal ranges, both would time out together in about 1% of
+    /// runs.
     pub fn start_without_ties() -> Lab {
         let mut lab = Lab::prepare(3, &PATIENT);
         let mut third_command = lab.command(3);
@@ -163,15 +166,17 @@ impl Lab {
         lab
     }
 
-    /// Lets the first election begin at once: the test need not wait for a timer. Any node may become the leader.
+    /// Starts the first election without waiting for a timer. The port numbers pick the candidate, so it varies.
     pub fn elect(&self) {
         let running = self.running();
         self.start_election(running[usize::from(self.ports[0]) % running.len()]);
     }
 
+    /// Waits until `node` is connected to all running nodes. Then fires its election timer, unless there is a leader or
+    /// faults are disabled.
     pub fn start_election(&self, node: usize) {
         let running = self.running();
-        self.wait_until("a node reaches the others", || {
+        self.wait_until("the candidate is connected to all running nodes", || {
             let connected = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
             (connected + 1 == running.len()).then_some(())
         });
@@ -182,7 +187,7 @@ impl Lab {
         }
     }
 
-    /// A cluster without a running node.
+    /// Creates a cluster, but starts none of its nodes.
     pub fn prepare(size: usize, settings: &[(&str, &str)]) -> Lab {
         let new_node =
             || Node { process: None, lines: Arc::default(), errors: Arc::default(), paused: AtomicBool::new(false) };
@@ -199,7 +204,7 @@ impl Lab {
         }
     }
 
-    /// Nodes 1 and 2 of three, with a leader and a string; a test may play the third.
+    /// Starts nodes 1 and 2 of a three-node cluster, and commits one string. The test can then act as node 3.
     pub fn two_of_three() -> Lab {
         let mut lab = Lab::prepare(3, &PATIENT);
         [1, 2].into_iter().for_each(|node| lab.start_node(node));
@@ -213,7 +218,7 @@ impl Lab {
         self.nodes.len()
     }
 
-    /// `1=127.0.0.1:…,2=127.0.0.1:…`
+    /// Returns the member list, in the format `1=127.0.0.1:…,2=127.0.0.1:…`.
     pub fn peers(&self) -> String {
         let members = self.ports.iter().zip(1..).map(|(port, node)| format!("{node}=127.0.0.1:{port}"));
         members.collect::<Vec<_>>().join(",")
@@ -227,7 +232,7 @@ impl Lab {
         self.dir.path().join(format!("node_{node}"))
     }
 
-    /// The command that starts a node, for tests that change it.
+    /// Returns the command that starts a node, so that a test can modify it.
     pub fn command(&self, node: usize) -> Command {
         let mut command = clean_command(program("node"));
         command.envs(self.settings.iter().map(|(key, value)| (key, value)));
@@ -238,97 +243,97 @@ impl Lab {
         command
     }
 
-    /// Starts a stopped node, with its old data.
+    /// Starts a stopped node. It keeps its data directory.
     pub fn start_node(&mut self, node: usize) {
         let command = self.command(node);
         self.start_as(node, command);
     }
 
-    /// The same with the test's own command.
+    /// Starts a stopped node with a custom command.
     pub fn start_as(&mut self, node: usize, mut command: Command) {
         let mut child = command.spawn().unwrap_or_else(|error| panic!("start node {node}: {error}"));
         let state = &mut self.nodes[node - 1];
-        assert!(state.process.is_none(), "node {node} runs already");
+        assert!(state.process.is_none(), "node {node} is already running");
         let mut readers = Vec::new();
         readers.extend(child.stdout.take().map(|stdout| collect_lines(stdout, &state.lines)));
         readers.extend(child.stderr.take().map(|stderr| collect_lines(stderr, &state.errors)));
         state.process = Some(Process { stdin: child.stdin.take(), child, readers });
     }
 
-    /// `kill -9`; waits until the process is gone and its last line has been read.
+    /// Kills the node (`kill -9`), and waits until it has exited and all its output has been read.
     pub fn kill(&mut self, node: usize) {
         if let Some(mut process) = self.nodes[node - 1].process.take() {
             let _ = process.child.kill();
             let _ = process.child.wait();
-            // After `crash --for` on Windows the node is another process, which ends with its standard input.
+            // On Windows, `crash --for` restarts the node as a new process. That process exits when stdin closes.
             drop(process.stdin);
             process.readers.into_iter().for_each(|reader| drop(reader.join()));
         }
         self.nodes[node - 1].paused.store(false, Ordering::Relaxed);
     }
 
-    /// Closes the node's standard input, which ends it.
+    /// Stops the node gracefully by closing its standard input.
     pub fn stop(&mut self, node: usize) -> ExitStatus {
         self.nodes[node - 1].process.iter_mut().for_each(|process| drop(process.stdin.take()));
         self.wait_for_end(node)
     }
 
-    /// Waits until the node's process ends by itself.
+    /// Waits until the node's process exits.
     pub fn wait_for_end(&mut self, node: usize) -> ExitStatus {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let Some(process) = &mut self.nodes[node - 1].process else { panic!("node {node} does not run") };
+            let Some(process) = &mut self.nodes[node - 1].process else { panic!("node {node} is not running") };
             if let Ok(Some(status)) = process.child.try_wait() {
                 self.kill(node);
                 return status;
             }
             if Instant::now() > deadline {
-                self.fail(&format!("node {node} did not end"));
+                self.fail(&format!("node {node} did not exit"));
             }
             thread::sleep(Duration::from_millis(10));
         }
     }
 
-    /// The exit status of the node's process, if it has ended.
+    /// Returns the exit status of the node's process, or `None` if it is still running or was already cleaned up.
     pub fn ended(&mut self, node: usize) -> Option<ExitStatus> {
         let status = self.nodes[node - 1].process.as_mut()?.child.try_wait().ok()??;
         self.kill(node);
         Some(status)
     }
 
-    /// Is there a process that is not paused?
+    /// Returns true if the node has a process that is not paused.
     pub fn runs(&self, node: usize) -> bool {
         let node = &self.nodes[node - 1];
         node.process.is_some() && !node.paused.load(Ordering::Relaxed)
     }
 
-    /// The numbers of the nodes that run.
+    /// Returns the ids of the running nodes.
     pub fn running(&self) -> Vec<usize> {
         (1..=self.size()).filter(|node| self.runs(*node)).collect()
     }
 
-    /// The node's log so far, of all its lives, without marks.
+    /// Returns the log lines of all runs of the node, without marks.
     pub fn lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
 
-    /// [`Lab::lines`] with their marks.
+    /// Like [`Lab::lines`], but keeps the marks.
     pub fn marked_lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).clone()
     }
 
-    /// The node's standard error.
+    /// Returns the lines of the node's standard error.
     pub fn errors(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].errors).clone()
     }
 
-    /// The lines of a node's log that contain `part`.
+    /// Returns the node's log lines that contain `part`.
     pub fn lines_with(&self, node: usize, part: &str) -> Vec<String> {
         self.lines(node).into_iter().filter(|line| line.contains(part)).collect()
     }
 
-    /// Waits until the node has logged this many lines with this part: a line may come a moment after the answer to a
-    /// client.
+    /// Waits until at least `count` of the node's log lines contain `part`. A node may print a line shortly after it
+    /// has replied to the client.
     pub fn wait_for_lines(&self, node: usize, part: &str, count: usize) {
         self.wait_until(&format!("{count} lines of node_{node} with {part:?}"), || {
             (self.lines_with(node, part).len() >= count).then_some(())
@@ -340,12 +345,12 @@ impl Lab {
         Connection::open(self.address(node))
     }
 
-    /// The same to a node that must take it.
+    /// Like [`Lab::connect`], but fails the test on an error.
     pub fn open(&self, node: usize) -> Connection {
         self.connect(node).unwrap_or_else(|error| self.fail(&format!("connect to node {node}: {error}")))
     }
 
-    /// Sends lines, closes that half of the connection, and returns all lines of the answer.
+    /// Sends `lines` on a new connection, shuts down its write half, and returns all lines of the reply.
     pub fn ask(&self, node: usize, lines: &str) -> io::Result<Vec<String>> {
         let mut connection = self.connect(node)?;
         connection.send(lines)?;
@@ -355,8 +360,8 @@ impl Lab {
         Ok(answer.lines().map(str::to_string).collect())
     }
 
-    /// Orders a fault and returns the answer's line. It does not wait for the connection's end, which comes late if the
-    /// node pauses.
+    /// Injects a fault and returns the reply line. Does not wait for the connection to close, which takes long if the
+    /// fault pauses the node.
     pub fn fault(&self, node: usize, fault: &str) -> io::Result<String> {
         let mut connection = self.connect(node)?;
         connection.send(&format!("fault {fault}"))?;
@@ -371,7 +376,7 @@ impl Lab {
         }
     }
 
-    /// The leader of the newest term, as the nodes themselves see it.
+    /// Returns the node that reports itself as the leader of the newest term.
     pub fn leader(&self) -> Option<usize> {
         let statuses: Vec<NodeStatus> = self.running().into_iter().filter_map(|node| self.status(node)).collect();
         let newest_term = statuses.iter().map(|status| status.term).max()?;
@@ -379,12 +384,13 @@ impl Lab {
         Some(leader.node.0 as usize)
     }
 
-    /// All nodes but this one.
+    /// Returns the ids of all nodes except `node`.
     pub fn others(&self, node: usize) -> Vec<usize> {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
-    /// data.md's rule: every node is up, and every node trusts all. Then one disk may be lost.
+    /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate the loss of
+    /// a disk (see `client/docs/data.md`).
     pub fn wait_for_trust(&self) {
         let trusts_all = |node| {
             let status = self.status(node);
@@ -395,10 +401,10 @@ impl Lab {
         self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all).then_some(()));
     }
 
-    /// Readmits a node that has lost its disk.
+    /// Makes the cluster trust a node again after it has lost its disk.
     pub fn readmit(&self, node: usize) {
         let mut may_have_succeeded = false;
-        self.wait_until("it is readmitted", || {
+        self.wait_until("the node is readmitted", || {
             let answer = self.ask(self.leader()?, &format!("readmit node_{node}")).ok()?;
             let answer = answer.first()?;
             may_have_succeeded |= answer.starts_with("unknown ");
@@ -416,7 +422,7 @@ impl Lab {
         })
     }
 
-    /// Tries again and again until there is a result; fails the test, with all logs, after [`PATIENCE`].
+    /// Polls `attempt` until it returns a value. After [`PATIENCE`], fails the test with `description`.
     pub fn wait_until<T>(&self, description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -424,16 +430,16 @@ impl Lab {
                 return result;
             }
             if Instant::now() > deadline {
-                self.fail(&format!("waited {} s in vain: {description}", PATIENCE.as_secs()));
+                self.fail(&format!("timed out after {} s waiting for: {description}", PATIENCE.as_secs()));
             }
             thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Appends a string exactly once, with as many attempts as it needs, and returns its place.
+    /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
     pub fn append(&self, text: &str) -> EntryId {
         let running = || self.running().into_iter();
-        let session = self.wait_until("a session", || {
+        let session = self.wait_until("a session is opened", || {
             running()
                 .find_map(|node| self.ask(node, "session").ok()?.first()?.strip_prefix("session ").map(str::to_string))
         });
@@ -446,7 +452,7 @@ impl Lab {
         })
     }
 
-    /// The committed strings in one node's copy, a line each: `2@1 "SET 5"`.
+    /// Returns the committed strings in the node's local copy of the log, each in the format `2@1 "SET 5"`.
     pub fn log(&self, node: usize) -> Option<Vec<String>> {
         let (mut log, mut from) = (Vec::new(), 1);
         loop {
@@ -479,13 +485,13 @@ impl Lab {
         })
     }
 
-    /// Fails the test, with the end of all nodes' output.
+    /// Fails the test with `message` and the recent output of all nodes.
     pub fn fail(&self, message: &str) -> ! {
         panic!("{message}\n{}", self.story());
     }
 
-    /// The end of all nodes' logs as one, in the order of their times, without heartbeats. (A test that fails leaves
-    /// the whole in `all.log`.)
+    /// Returns the last log lines of all nodes, sorted by time and without heartbeats. A failed test also saves the
+    /// full output in `all.log`.
     pub fn story(&self) -> String {
         const MAX_LINES: usize = 300;
         let output = self.merged_output();
@@ -507,7 +513,7 @@ impl Drop for Lab {
     fn drop(&mut self) {
         (1..=self.size()).for_each(|node| self.kill(node));
         if thread::panicking() {
-            // Beside the data, which stays too.
+            // The directory is kept when a test fails.
             let _ = std::fs::write(self.dir.path().join("all.log"), self.merged_output());
         }
     }

@@ -1,4 +1,5 @@
-//! Played nodes, for tests of the client binary: the test has their answers, and checks the client's requests.
+//! Helpers for testing the client binary: mock nodes with scripted replies, functions that run the client, and
+//! assertions on its output.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,8 +13,8 @@ use super::{clean_command, free_port, program, with_plain_paths, without_client_
 
 pub const SESSION: &str = "session 4-00000000000000aa\n";
 
-/// The `--timeout` of a test that expects the client to notice a closed port. Windows refuses a connection only after
-/// 2 s.
+/// The `--timeout` in seconds for tests in which the client must detect a closed port. Windows takes 2 s to refuse a
+/// connection.
 pub const REFUSAL_TIMEOUT: &str = "3.5";
 
 pub enum Reply {
@@ -26,8 +27,8 @@ pub fn say(text: &str) -> Reply {
     Reply::Say(format!("{text}\n"))
 }
 
-/// A played node: it notes every line that arrives, and the script answers it. Only `disk` is always answered
-/// the same, since the time decides whether the client asks it.
+/// A mock node that records each request line and passes it to a handler. The `disk` request is an exception: it gets a
+/// fixed reply and is not recorded, because timing decides whether the client sends it.
 pub struct Played {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -53,7 +54,7 @@ impl Played {
         Played { address, requests, is_dropped }
     }
 
-    /// The same, with this answer to each question for its status.
+    /// Like [`Played::new`], but replies to every `status` request with `status`.
     pub fn with(status: &str, mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
         let status = status.to_string();
         Played::new(move |line| if line == "status" { say(&status) } else { handler(line) })
@@ -68,7 +69,7 @@ impl Played {
     }
 }
 
-/// Closes the listener. The tests have about a hundred, and macOS by default allows 256 open files.
+/// Closes the listener. The tests create about a hundred mock nodes, and macOS allows only 256 open files by default.
 impl Drop for Played {
     fn drop(&mut self) {
         self.is_dropped.store(true, Ordering::SeqCst);
@@ -98,7 +99,7 @@ fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: 
     }
 }
 
-/// A leader that appends every string, from index 2 on.
+/// Returns a mock leader that accepts every append. The first entry gets index 2.
 pub fn leader() -> Played {
     let mut last_index = 1;
     Played::with(STATUS_1, move |line| match line.split(' ').next() {
@@ -111,7 +112,7 @@ pub fn leader() -> Played {
     })
 }
 
-/// An address without a listener, another one each time.
+/// Returns an address on which nothing listens. Each call returns a different one.
 pub fn nobody() -> String {
     format!("127.0.0.1:{}", free_port())
 }
@@ -135,13 +136,14 @@ pub fn done(output: &Output, expected_stdout: &str) {
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), expected_stdout), "{}", text(&output.stderr));
 }
 
-/// [`done`] for an output that contains a path.
+/// Like [`done`], for output that contains a file path.
 #[track_caller]
 pub fn done_with_path(output: &Output, expected_stdout: &str) {
     done(&Output { stdout: with_plain_paths(text(&output.stdout)).into(), ..output.clone() }, expected_stdout);
 }
 
-/// It failed with this code and one line with these parts. A `help:` line follows if, and only if, a part has it.
+/// Asserts that the client exited with `code` and printed a one-line error that contains all `parts`. A second line,
+/// with `help:`, is expected only if one of the parts contains it.
 #[track_caller]
 pub fn failed(output: &Output, code: i32, parts: &[&str]) {
     let stderr = text(&output.stderr);
@@ -150,19 +152,20 @@ pub fn failed(output: &Output, code: i32, parts: &[&str]) {
     assert_exit_code_and_stderr(output, code, parts);
 }
 
-/// It gave up: a line says what was not done, an indented one what happened at each node, the last one the fix.
+/// Asserts that the client gave up retrying, and that its error contains all `parts`. The error must consist of a
+/// summary line, an indented line for each node tried, and a `help:` line.
 #[track_caller]
 pub fn gave_up(output: &Output, parts: &[&str]) {
-    // A fix has the path of this program.
+    // The `help:` line may contain the client's path.
     let stderr = without_client_path(text(&output.stderr));
-    // Before that it may have said what it waits for.
+    // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {
         let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
         let not_ready = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
         prefixes.iter().chain(&not_ready).any(|prefix| line.starts_with(&format!("client: {prefix}")))
     };
     let lines: Vec<&str> = stderr.lines().skip_while(is_progress_message).collect();
-    let [first, attempts @ .., help] = &lines[..] else { panic!("one line: {stderr}") };
+    let [first, attempts @ .., help] = &lines[..] else { panic!("expected at least two lines: {stderr}") };
     assert!(first.starts_with("client: ") && first.len() < 250, "{stderr}");
     assert!(!attempts.is_empty() && attempts.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{stderr}");
     assert!(help.starts_with("help: ") && help.len() < 250, "{stderr}");
@@ -178,17 +181,18 @@ fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
     }
 }
 
-/// The leader of two, and the other.
+/// The status reply of node_1, the leader of a three-node cluster in which node_3 is down.
 pub const STATUS_1: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
                         leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
                         peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9 untrusted=none \
     entries=40 entries-per-second=20 sent-bytes=3000 queue=6";
+/// The status reply of node_2, a follower in the same cluster.
 pub const STATUS_2: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
                         leader-commit=7 snapshot=3@1 log-len=4 log-bytes=240 snapshot-bytes=150 keys=1 \
                         peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=931 sent-bytes=0 queue=0";
 
-/// The same with their names exchanged: node_2 leads.
+/// Swaps the names node_1 and node_2 in a status reply, so that node_2 is the leader.
 pub fn exchanged(status: &str) -> String {
     status.replace("node_1", "node_0").replace("node_2", "node_1").replace("node_0", "node_2")
 }

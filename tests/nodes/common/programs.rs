@@ -1,15 +1,14 @@
-//! Finds and starts the two binaries.
+//! Locates the `node` and `client` binaries, and builds commands that run them.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// On Windows a process cannot open a socket without the first variable, or find the temporary directory without the
-/// others.
+/// On Windows, a process needs `SystemRoot` to open a socket, and `TEMP` or `TMP` to find the temporary directory.
 const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 
-/// Where `node` or `client` is: the one of this build, or that of the folder `PROGRAMS`.
+/// Returns the path of the binary `node` or `client`: in the directory `$PROGRAMS` if set, otherwise from this build.
 pub fn program(name: &str) -> String {
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
     let in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
@@ -30,20 +29,20 @@ pub fn with_plain_paths(text: &str) -> String {
     if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
 
-/// A command that inherits only the variables that the system needs. Use it instead of `Command::env_clear`.
+/// Returns a command that inherits only the variables that the OS needs. Use it instead of `Command::env_clear`.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.env_clear().envs(SYSTEM_VARIABLES.iter().filter_map(|name| Some((name, env::var_os(name)?))));
     command
 }
 
-/// The variables that make `path` a child's temporary directory, on Unix and on Windows.
+/// Returns the variables that make `path` a child's temporary directory, on Unix and on Windows.
 pub fn temp_variables(path: &Path) -> [(&str, &Path); 2] {
     [("TMPDIR", path), ("TMP", path)]
 }
 
-/// Copies a program to run the copy. On Unix another process does it: no file that is open for writing can be run, and
-/// what another test starts at this moment would inherit it from here.
+/// Copies a binary so that the copy can be run. Unix cannot execute a file that is open for writing, and a child
+/// process of another test could inherit our file descriptor. On Unix, `cp` therefore makes the copy.
 pub fn copy_program(name: &str, to: &Path) {
     let is_copied = match cfg!(unix) {
         true => Command::new("cp").arg(program(name)).arg(to).status().is_ok_and(|status| status.success()),
@@ -52,7 +51,8 @@ pub fn copy_program(name: &str, to: &Path) {
     assert!(is_copied, "cannot copy {name} to {}", to.display());
 }
 
-/// A node's command with another program, such as a copy or a shell. `leading_arguments` precede the node's arguments.
+/// Returns `command` with its program replaced, for example by a shell or a copy of the binary. The new command keeps
+/// the environment, and has `leading_arguments` before the original arguments.
 pub fn started_by(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
     let mut replaced = clean_command(program);
     replaced.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));

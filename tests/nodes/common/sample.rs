@@ -8,14 +8,14 @@ pub fn is_full() -> bool {
     env::var_os("FULL").is_some_and(|value| value == "1")
 }
 
-/// A new seed, or the one in `SEED`. It is printed, so that a failed test can be repeated.
+/// Returns the seed in `SEED`, or a random seed. Prints it, so that a failed test can be repeated.
 pub fn seed() -> u64 {
     let seed = env::var("SEED").map_or_else(|_| Random::from_os().below(1_000_000), |seed| seed.parse().unwrap());
     println!("SEED={seed}");
     seed
 }
 
-/// Returns `count` random items, in their order.
+/// Returns at most `count` randomly chosen items, in their original order.
 pub fn choose<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
     let (mut items, mut rng) = (Vec::from_iter(items), Random::from_seed(seed));
     while items.len() > count {

@@ -1,4 +1,4 @@
-//! Runs the client on a terminal of its own, and shows what a person would see there. It needs python3.
+//! Runs the client in a pseudo-terminal, and reconstructs the screen from its output. Requires python3.
 
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use super::installed::require;
 use super::{PATIENCE, program};
 
-/// Gives the program a terminal, after the shell command in the first argument. Where the tests run in the background,
-/// a shell may have switched Ctrl-C off.
+/// A Python script that opens a pseudo-terminal, runs the shell command in its first argument, and then runs the
+/// program. It resets SIGINT, because a shell disables Ctrl-C for tests that run in the background.
 ///
-/// When the program has ended, a read fails on Linux, but returns nothing on macOS. Before Python 3.10, `pty.spawn`
-/// returns only after a failure, so `read` raises one.
+/// After the program has exited, a read fails on Linux, but returns no data on macOS. Before Python 3.10, `pty.spawn`
+/// returns only after a failed read, so `read` raises an error in that case.
 const PTY_SCRIPT: &str = "import os, pty, signal, sys
 def read(terminal):
     data = os.read(terminal, 1024)
@@ -29,12 +29,12 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Runs the client on 80 × 24.
+    /// Runs the client in a terminal with 80 columns and 24 rows.
     pub fn start(arguments: &[&str]) -> Terminal {
         Terminal::after("stty cols 80 rows 24", arguments)
     }
 
-    /// `setup` is a shell command. Until it sets a size, the terminal has none.
+    /// Runs the shell command `setup`, and then the client. The terminal has no size unless `setup` sets it.
     pub fn after(setup: &str, arguments: &[&str]) -> Terminal {
         require("python3");
         let mut command = Command::new("python3");
@@ -56,13 +56,13 @@ impl Terminal {
         self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Everything that the program has written, with its escape codes.
+    /// Returns all output so far, including escape codes.
     pub fn raw(&self) -> String {
         String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }
 
-    /// What the terminal shows, and what has scrolled away. Fails the test at a control code that does more than move
-    /// the cursor or erase: such a code could outlive the program.
+    /// Returns the rows of the screen, including the scrollback. Fails the test on an escape code that does more than
+    /// move the cursor or erase, because its effect could outlive the program.
     pub fn rows(&self) -> Vec<String> {
         let output = self.raw();
         let (mut rows, mut row, mut saved_row) = (vec![String::new()], 0, 0);
@@ -78,6 +78,7 @@ impl Terminal {
                     let Some(end) = rest.as_str().find(|c: char| c.is_ascii_alphabetic()) else { break };
                     let length = if rest.as_str().starts_with('[') { end + 1 } else { 1 };
                     let code: String = rest.by_ref().take(length).collect();
+                    // The codes save the cursor, restore it, erase the row, erase the rest of the screen, and move up.
                     match &*code {
                         "7" => saved_row = row,
                         "8" => row = saved_row,
@@ -85,7 +86,7 @@ impl Terminal {
                         "[J" => drop(rows.splice(row.., [String::new()])),
                         cursor_up => match cursor_up.trim_matches(['[', 'A']).parse::<usize>() {
                             Ok(count) => row -= count,
-                            Err(_) => panic!("the control code {code:?} in {output:?}"),
+                            Err(_) => panic!("unexpected escape code {code:?} in {output:?}"),
                         },
                     }
                 }
@@ -96,7 +97,7 @@ impl Terminal {
         rows
     }
 
-    /// Waits until `find_in_rows` finds something in the rows.
+    /// Polls the rows until `find_in_rows` returns a value.
     pub fn wait_until<T>(&self, description: &str, mut find_in_rows: impl FnMut(&[String]) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -104,12 +105,12 @@ impl Terminal {
             if let Some(found) = find_in_rows(&rows) {
                 return found;
             }
-            assert!(Instant::now() < deadline, "waited in vain for {description}:\n{}", rows.join("\n"));
+            assert!(Instant::now() < deadline, "timed out waiting for {description}:\n{}", rows.join("\n"));
             thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Waits for a row with all these parts, after the first `after` ones, and returns its number.
+    /// Waits for a row that contains all `parts`, ignoring the first `skipped_rows` rows. Returns its index.
     pub fn wait_for(&self, skipped_rows: usize, parts: &[&str]) -> usize {
         let is_match = |row: &String| parts.iter().all(|part| row.contains(part));
         skipped_rows
@@ -120,7 +121,7 @@ impl Terminal {
     pub fn wait_for_end(&mut self) {
         let deadline = Instant::now() + PATIENCE;
         while self.child.try_wait().unwrap().is_none() {
-            assert!(Instant::now() < deadline, "it did not end:\n{}", self.rows().join("\n"));
+            assert!(Instant::now() < deadline, "the client did not exit:\n{}", self.rows().join("\n"));
             thread::sleep(Duration::from_millis(20));
         }
     }

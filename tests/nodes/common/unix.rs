@@ -1,19 +1,19 @@
-//! Helpers that need the signals of Unix.
+//! Helpers that pause, resume and signal processes. They are available only on Unix.
 
 use std::process::Command;
 use std::sync::atomic::Ordering;
 
 use super::Lab;
 
-/// Sends a signal, like `STOP`, to processes. A negative number is a process group. The shell's `kill` takes the same
-/// arguments on every system.
+/// Sends a signal, such as `STOP`, to processes. A negative pid means a process group. This uses the shell's built-in
+/// `kill`, which takes the same arguments on every system.
 pub fn send_signal(signal: &str, pids: &[impl ToString]) {
     let pids: Vec<String> = pids.iter().map(ToString::to_string).collect();
     let status = Command::new("sh").args(["-c", "kill -s \"$0\" -- \"$@\"", signal]).args(&pids).status();
     assert!(status.is_ok_and(|status| status.success()), "cannot send {signal} to {pids:?}");
 }
 
-/// Has each thread of the process stopped?
+/// Returns true if all threads of the process are stopped.
 #[cfg(target_os = "linux")]
 fn is_stopped(pid: u32) -> bool {
     let mut threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
@@ -34,17 +34,17 @@ impl Lab {
         self.nodes[node - 1]
             .process
             .as_ref()
-            .map_or_else(|| panic!("node {node} does not run"), |process| process.child.id())
+            .map_or_else(|| panic!("node {node} is not running"), |process| process.child.id())
     }
 
-    /// Stops the process as a debugger does: it exists, and does nothing.
+    /// Freezes the node with SIGSTOP.
     pub fn pause(&self, node: usize) {
         self.signal(&[node], "STOP");
-        // `kill` returns before the threads stop: on a busy machine one may answer for some 20 ms more.
-        self.wait_until("the paused node stands still", || is_stopped(self.pid(node)).then_some(()));
+        // `kill` returns before the threads stop. On a busy machine, the node may keep replying for about 20 ms.
+        self.wait_until("the node's process has stopped", || is_stopped(self.pid(node)).then_some(()));
     }
 
-    /// Lets these nodes go on in the same moment.
+    /// Resumes the given nodes at the same time.
     pub fn resume_all(&self, nodes: &[usize]) {
         self.signal(nodes, "CONT");
     }

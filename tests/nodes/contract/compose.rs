@@ -1,4 +1,5 @@
-//! The services and variables of docker-compose.yml. `tests/docker/main.rs` runs them.
+//! Checks that the Docker files keep their released service names, volumes and variables. `tests/docker/main.rs` runs
+//! the services.
 
 use std::fs;
 
@@ -15,7 +16,10 @@ fn compose_file_keeps_services_volumes_and_variables() {
     }
     for node in 1..=5 {
         assert!(volumes.contains(&format!("  node_{node}:")), "no volume node_{node}");
-        assert!(services.contains(&format!("volumes: [\"node_{node}:/data\"]")), "node_{node} has its data elsewhere");
+        assert!(
+            services.contains(&format!("volumes: [\"node_{node}:/data\"]")),
+            "node_{node} does not mount its volume"
+        );
     }
     let variables = [
         "${CLUSTER_SIZE:-3}",
@@ -33,11 +37,11 @@ fn compose_file_keeps_services_volumes_and_variables() {
     for setting in ["image: raft-lab", "profiles: [\"five\"]"].iter().chain(&variables) {
         assert!(services.contains(setting), "no {setting}");
     }
-    // `up` makes a node anew if a setting has changed, and its printed lines are gone. So nothing may come from the
-    // terminal. Compose itself sets the project's name.
+    // `up` recreates a container whose settings have changed, which discards its log output. The file must therefore
+    // use no other variables, such as those of the terminal. Compose itself sets the project name.
     let variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
     for variable in services.split("${").skip(1).filter_map(|rest| rest.split_inclusive('}').next()) {
-        assert!(variables.contains(&&*format!("${{{variable}")), "{variable} is no setting of the lab");
+        assert!(variables.contains(&&*format!("${{{variable}")), "unexpected variable {variable}");
     }
 }
 

@@ -1,4 +1,5 @@
-//! The HTTP of `client web`.
+//! Checks that `client web` keeps its released HTTP API: routes, status codes, headers and JSON members. In the
+//! patterns, `#` matches a number.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -10,12 +11,12 @@ use crate::common::{CALM, Lab};
 
 const PUT_BODY: &str = r#"{"type":"PUT","value":["cat","dog"]}"#;
 
-/// The fields of `/admin/status`.
+/// The JSON members of `/admin/status`.
 const STATUS_MEMBERS: &str = "version revision self state leader has_quorum partner_nodes_count readonly_nodes_count log_len \
     last_applied commit_idx raft_term next_node_idx_count match_idx_count leader_commit_idx uptime self_code_version \
     enabled_code_version";
 
-/// A leader's fields about this partner.
+/// Returns the names of the members that the leader's status has for the peer `node`.
 fn peer_members(lab: &Lab, node: usize) -> String {
     let address = format!("node_{node}:{}", lab.address(node).port());
     ["partner_node_status", "next_node_idx", "match_idx"].map(|name| format!("{name}_server_{address}")).join(" ")
@@ -28,7 +29,7 @@ fn assert_header(response: &Response, pattern: &str) {
     assert_pattern(line.unwrap_or_else(|| panic!("no {name} in {}", response.head)), pattern);
 }
 
-/// A cluster, its web server, the leader, and a follower.
+/// Returns a cluster, its web server, the id of the leader, and the id of a follower.
 fn start_cluster_and_server() -> (Lab, Web, usize, usize) {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
@@ -82,6 +83,7 @@ fn errors_keep_their_status_codes() {
     }
     let without_length = "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\r\n";
     assert_pattern(&web.raw(1, without_length.as_bytes()), "HTTP/1.1 411");
+    // A list holds at most 64 × 1024 strings.
     let large_append = format!(r#"{{"type":"APPEND","value":[{}]}}"#, vec!["\"\""; 1024].join(","));
     for _ in 0..64 {
         web.post(1, "/keys/full", &large_append).expect(204);
@@ -118,7 +120,7 @@ fn event_stream_and_admin_actions_keep_their_format() {
     assert_json_members(&hello, "run size replay resumed revive");
     let line = events.find(|line| line.contains(" node_")).unwrap_or_default();
     assert_log_line(line.trim_start_matches("data: "));
-    assert!(!line.contains('#'), "no mark: {line}");
+    assert!(!line.contains('#'), "the line must not end in a checksum mark: {line}");
 
     assert!(web.get(1, "/").expect(200).body.contains("<html"));
     assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect(200).body, "entry");
@@ -128,11 +130,11 @@ fn event_stream_and_admin_actions_keep_their_format() {
         let response = web.post(1, &format!("/admin/{path}"), body).expect(200);
         assert_json_members(&response.body, "nodes node done why");
     }
-    // On a busy machine one of the candidates may win, and the answer is 503.
+    // Retry on 503, which means that a candidate has won. That can happen on a busy machine.
     let split = lab.wait_until("a split vote", || {
         Some(web.post(1, "/admin/split-vote", "{}")).filter(|split| split.status != 503)
     });
     assert_json_members(&split.expect(200).body, "output");
-    // This server has not started the nodes.
+    // The server cannot start a node, because it does not own the node processes.
     assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect(409).body, "error");
 }

@@ -1,5 +1,6 @@
-//! What version 4624594 offers beyond cbf6e5b. `lab_client.rs` has its XML-RPC, `exam/ends.rs` the exit codes of the
-//! exam.
+//! Backward-compatibility tests for the interfaces that the release at commit 4624594 added to that at cbf6e5b. One of
+//! them is the *mark*, the line number and checksum at the end of a log line. That release's XML-RPC interface is
+//! tested in `lab_client.rs`, and the exit codes of `client exam` in `exam/ends.rs`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -13,7 +14,7 @@ use super::{NODE_VERSION, assert_pattern, matches_pattern};
 use crate::common::web::Web;
 use crate::common::{CALM, Lab, TempDir, free_port, with_plain_paths};
 
-/// The line without its mark ` #12abcd`, and the mark's number.
+/// Splits off a mark such as ` #12abcd`. Returns the rest of the line, and the line number in the mark.
 fn split_mark(line: &str) -> Option<(&str, u64)> {
     let (message, mark) = line.rsplit_once(" #")?;
     let (number, letters) = mark.split_at_checked(mark.len().checked_sub(4)?)?;
@@ -106,7 +107,7 @@ fn client_supports_resume_marks_and_html_output() {
     let log: String = (1..=3).flat_map(|node| lab.marked_lines(node)).map(|line| line + "\n").collect();
     let page = expect_exit(0, client_command(&["columns", "-", "--html", "-"]), &log);
     assert!(page.contains("<script") && !["src=\"", "href=\"http", "@import"].iter().any(|link| page.contains(link)));
-    // Only marked lines give a verdict of 1.
+    // Exit code 1 (violation) requires marked lines. Without marks the exit code is 3 (incomplete).
     let faulty_log = include_str!("../../../client/wrong/two-votes.log");
     let unmarked_log: String =
         faulty_log.lines().filter_map(split_mark).map(|(message, _)| format!("{message}\n")).collect();

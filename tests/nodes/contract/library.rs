@@ -1,4 +1,4 @@
-//! Public items of the library that a release had, but that have moved or that the project itself does not use.
+//! Checks that released public items of the library still compile, even if they have moved or are no longer used here.
 
 use raft_lab::disk::Stored;
 use raft_lab::raft::log::Log;

@@ -1,4 +1,5 @@
-//! The line protocol, over a socket.
+//! Checks that nodes keep the released line protocol for clients. Replies are compared with patterns, in which `#`
+//! matches a number and `*` matches the rest of a word.
 
 use std::fs;
 use std::net::Shutdown;
@@ -6,7 +7,7 @@ use std::net::Shutdown;
 use super::{assert_pattern, matches_pattern};
 use crate::common::{CALM, Connection, Lab};
 
-/// Sends a request and reads a line for each form.
+/// Sends a request, and asserts that the reply lines match `patterns` in order. Returns the lines.
 #[track_caller]
 pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&str]) -> Vec<String> {
     connection.send(request).unwrap_or_else(|error| panic!("{request}: {error}"));
@@ -18,13 +19,13 @@ pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&s
     patterns.iter().map(read_and_check).collect()
 }
 
-/// One request on a connection of its own.
+/// Sends a request on a new connection, and asserts that the first reply line matches `pattern`. Returns the line.
 #[track_caller]
 pub fn assert_reply(lab: &Lab, node: usize, request: &str, pattern: &str) -> String {
     assert_replies(&mut lab.open(node), request, &[pattern]).remove(0)
 }
 
-/// Sends bytes and the end of the stream, and returns all that comes back.
+/// Sends `bytes`, shuts down the write half of the connection, and returns all reply lines.
 fn send_and_close(lab: &Lab, node: usize, bytes: &[u8]) -> Vec<String> {
     let mut connection = lab.open(node);
     let sent = connection.send_bytes(bytes).and_then(|()| connection.stream.shutdown(Shutdown::Write));
@@ -40,7 +41,7 @@ pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_#
 const TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";
 
-/// `HH:MM:SS.mmm node_N tT  ROLE  TOPIC  words`
+/// Asserts that the line has the format `HH:MM:SS.mmm node_N tT  ROLE  TOPIC  message`.
 #[track_caller]
 pub fn assert_log_line(line: &str) {
     assert_pattern(&line[..20], "#:#:#.# node_#");
@@ -62,7 +63,7 @@ fn requests_keep_their_reply_formats() {
     assert_eq!(
         assert_replies(connection, &format!("append {session} 1 \"y\""), &["ok #@#"])[0],
         first_reply[0],
-        "it is done once"
+        "a retry must return the same entry"
     );
     assert_replies(connection, "put \"k\" \"a\" \"b\"", &["ok #@#"]);
     assert_replies(connection, "append-to \"k\" \"c\"", &["ok #@#"]);
@@ -90,7 +91,7 @@ fn requests_keep_their_reply_formats() {
     assert_replies(connection, "fault heal", &["ok fault"]);
     assert_replies(connection, "faults", &["end-of-faults"]);
     assert_replies(connection, "help", &["help"]);
-    // An empty line gets no answer.
+    // Empty lines get no reply.
     assert_replies(connection, "\n\nsession\r", &["session #-*"]);
 
     assert_replies(&mut lab.open(follower), "append \"x\"", &[&format!("redirect node_{leader} 127.0.0.1:#")]);
@@ -102,17 +103,17 @@ fn requests_keep_their_reply_formats() {
     assert_replies(watcher, "watch", &[&format!("ok watching node_{leader}")]);
     let line = watcher.line().unwrap_or_default();
     assert_log_line(&line);
-    assert!(!line.contains('#'), "a mark is for those who ask for it: {line}");
+    assert!(!line.contains('#'), "plain watch must omit the checksum mark: {line}");
     lab.lines(leader).iter().for_each(|line| assert_log_line(line));
 }
 
-/// The longest of each kind. An answer may be shorter than what is there: it says where to go on.
+/// A reply may contain only part of the data. Its last line then gives the start of the next page.
 #[test]
 fn largest_requests_are_accepted_and_keys_are_paged() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
     let connection = &mut lab.open(1);
-    // 384 KiB on the wire.
+    // The longest string takes 384 KiB on the wire.
     assert_replies(connection, &format!("append \"{}\"", "\\u{1}".repeat(65_536)), &["ok #@#"]);
     assert_replies(connection, &format!("put \"{}\"{}", "k".repeat(256), " \"\"".repeat(1024)), &["ok #@#"]);
     for number in 0..1100 {
@@ -158,7 +159,7 @@ fn only_reads_may_omit_final_newline() {
         assert!(matches!(&answer[..], [reply] if matches_pattern(reply, "error bad-request")), "{request}: {answer:?}");
     }
     let log = send_and_close(&lab, 1, b"log\nget \"k\"\n");
-    assert!(log.len() == 4 && log[2] == "value \"a\"", "nothing was changed: {log:?}");
+    assert!(log.len() == 4 && log[2] == "value \"a\"", "the rejected writes must have no effect: {log:?}");
 }
 
 #[test]
@@ -174,6 +175,7 @@ fn errors_keep_their_codes() {
         assert_replies(connection, &format!("put {session} {number} \"k\""), &["ok #@#"]);
     }
     assert_replies(connection, &format!("put {session} 1 \"k\""), &["error session-forgotten"]);
+    // A list holds at most 64 × 1024 strings.
     let large_append = format!("append-to \"k\"{}", " \"\"".repeat(1024));
     for _ in 0..64 {
         assert_replies(connection, &large_append, &["ok #@#"]);
@@ -188,7 +190,7 @@ fn errors_keep_their_codes() {
     let foreign_hello = format!("hello node_{follower} of 3 disk=0000000000000001 cluster=0000000000000001");
     assert_reply(&lab, leader, &foreign_hello, "error other-identity");
 
-    // The leader takes it and then reaches no majority.
+    // Isolate the leader. It accepts the first write but cannot commit it, and then steps down.
     let others: String = (1..=3).filter(|node| *node != leader).map(|node| format!(" {node}")).collect();
     assert_replies(connection, &format!("fault cut{others}"), &["ok fault"]);
     assert_replies(connection, "append \"x\"", &["unknown #@#"]);
@@ -196,11 +198,11 @@ fn errors_keep_their_codes() {
 
     let mut without_faults = Lab::prepare(1, &[("FAULTS", "off")]);
     without_faults.start_node(1);
-    without_faults.wait_until("it listens", || without_faults.connect(1).ok());
+    without_faults.wait_until("the node listens", || without_faults.connect(1).ok());
     assert_reply(&without_faults, 1, "fault crash", "error faults-off");
 }
 
-/// Waits until every node is up and trusted. Then one disk may be lost.
+/// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate a lost disk.
 fn wait_until_all_trusted(lab: &Lab) {
     lab.wait_until("every node is up and trusted", || {
         let is_ready = |node| {
@@ -219,6 +221,7 @@ fn restart_with_empty_disks(lab: &mut Lab, nodes: &[usize]) {
     }
 }
 
+/// `readmit` makes the cluster trust a node again after it has lost its disk.
 #[test]
 fn readmit_works_for_one_lost_disk_but_not_for_majority() {
     let mut lab = Lab::start_with(3, &CALM);
@@ -226,13 +229,13 @@ fn readmit_works_for_one_lost_disk_but_not_for_majority() {
     let (follower_a, follower_b) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a]);
-    lab.wait_until("it is readmitted", || {
+    lab.wait_until("the node is readmitted", || {
         let answer = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(answer.first()?, "ok #@#").then_some(())
     });
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a, follower_b]);
-    lab.wait_until("it is refused", || {
+    lab.wait_until("the readmission is refused", || {
         let answer = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(answer.first()?, "error cannot-readmit").then_some(())
     });

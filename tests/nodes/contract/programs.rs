@@ -1,4 +1,5 @@
-//! The two programs: flags, variables, output, exit codes.
+//! Checks that the `node` and `client` binaries keep their released flags, environment variables, output and exit
+//! codes. In the output patterns, `#` matches a number and `*` matches the rest of a word.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -13,11 +14,11 @@ pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Runs a program to its end, with this standard input.
+/// Runs a command to completion, with `input` as its standard input.
 pub fn run_with_stdin(mut command: Command, input: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    // A program that does not read its input may end before it has all.
+    // Ignore errors, because the program may exit without reading its input.
     let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
     child.wait_with_output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }
@@ -34,18 +35,18 @@ pub fn client_command(arguments: &[&str]) -> Command {
     command
 }
 
-/// Standard output of a program that must end with this code.
+/// Runs a command, asserts that it exits with `code`, and returns its standard output.
 #[track_caller]
 pub fn expect_exit(code: i32, command: Command, input: &str) -> String {
     let command_line = format!("{command:?}");
     let output = run_with_stdin(command, input);
     let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
     assert_eq!(output.status.code(), Some(code), "{command_line}\n{stdout}{stderr}");
-    assert!(code == 0 || !stderr.is_empty() || !stdout.is_empty(), "{command_line} says nothing");
+    assert!(code == 0 || !stderr.is_empty() || !stdout.is_empty(), "{command_line} failed without any output");
     stdout.to_string()
 }
 
-/// The first line of a node, which must end well with its standard input.
+/// Starts a node and returns its first log line. Asserts that the node exits successfully when its stdin closes.
 #[track_caller]
 pub fn first_log_line(mut command: Command) -> String {
     command.arg("--stop-with-stdin").stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -56,7 +57,7 @@ pub fn first_log_line(mut command: Command) -> String {
     line.unwrap_or_default()
 }
 
-/// Each setting as a flag, its variable, and a value.
+/// The flag, the environment variable and a valid value of each setting.
 const SETTINGS: [(&str, &str, &str); 9] = [
     ("--id", "NODE_ID", "1"),
     ("--cluster-size", "CLUSTER_SIZE", "1"),
@@ -89,7 +90,7 @@ fn node_reads_settings_from_flags_and_variables() {
                 SETTINGS[..position.min(SETTINGS.len())].iter().any(|(earlier, ..)| *earlier == flag);
             match by_flag {
                 true if is_repeated_flag => {}
-                // The flag wins over the variable.
+                // Alternate between `--flag value` and `--flag=value`. The flag must override the variable.
                 true if position % 2 == 0 => _ = command.args([flag, value]).env(variable, "wrong"),
                 true => _ = command.arg(format!("{flag}={value}")),
                 false => _ = command.env(variable, value),
@@ -99,7 +100,7 @@ fn node_reads_settings_from_flags_and_variables() {
         assert_log_line(&line);
         assert!(dir.path().join(data_dir).join("wal.1").exists(), "{line}");
     }
-    // The number as a word, and the place of the data without a setting.
+    // The node id can be a positional argument, and the data directory has a default.
     let mut command = node_command(&["1"]);
     command.env("PEERS", &peers).env("NO_COLOR", "1").env("COLOR", "always").current_dir(dir.path());
     assert_log_line(&first_log_line(command));
@@ -107,7 +108,7 @@ fn node_reads_settings_from_flags_and_variables() {
 
     expect_exit(2, node_command(&[]), "");
     expect_exit(2, node_command(&["1", "--cluster-size", "10"]), "");
-    // The node listens on all addresses. Only on Linux does that conflict with a listener on one of them.
+    // Occupy the port on all addresses, as the node does. A listener on one address would conflict only on Linux.
     let _listener =
         TcpListener::bind(address.replace("127.0.0.1", "0.0.0.0")).unwrap_or_else(|error| panic!("{address}: {error}"));
     let mut command = node_command(&["1", "--peers", &peers]);

@@ -1,4 +1,5 @@
-//! Links hold stories, and people keep links: each command goes on doing the same.
+//! Checks that released stories keep their behaviour. A *story* is a text script for `client play`, and a *level* is a
+//! story with a puzzle. Users save links that contain whole stories, so no story command may change its effect.
 
 use raft_lab::text::checksum::crc32;
 
@@ -8,7 +9,7 @@ use crate::common::web::member;
 
 const LINKS: &str = include_str!("../../released/links.txt");
 
-/// Commands, and parts of the lines that they must bring, in this order.
+/// The steps of one story: its commands, and the substrings that they must produce in the output, in order.
 const STORY: &[(&str, &[&str])] = &[
     ("# words\n? a question | right | wrong\nlab 3", &["node_1 t0 ", "node_2 t0 ", "node_3 t0 "]),
     ("timer 1", &["node_1 t0  PRE-CAND"]),
@@ -32,7 +33,7 @@ fn story_commands_keep_their_effect() {
         for part in *parts {
             assert!(
                 remaining_lines.any(|line| line.contains(part)),
-                "after {commands}: no {part}, or not in this order, in\n{log}"
+                "after {commands}: {part} is missing or out of order in\n{log}"
             );
         }
     }
@@ -42,7 +43,7 @@ fn story_commands_keep_their_effect() {
     expect_exit(1, client_command(&["play", "-"]), "lab 3\ntimer 4");
 }
 
-/// Opens a link, and returns one string field of each element of an array in the result.
+/// Runs `client play --json` on `link`, and returns the string `field` of each element of `array` in the result.
 fn string_fields(link: &str, array: &str, field: &str) -> Vec<String> {
     let result = Json::parse(&expect_exit(0, client_command(&["play", "--json", &format!("#{link}")]), "")).unwrap();
     let Some(Json::Array(elements)) = member(&result, array) else { panic!("{link}: no {array} in {result}") };
@@ -53,8 +54,8 @@ fn string_fields(link: &str, array: &str, field: &str) -> Vec<String> {
     elements.iter().map(field_of).collect()
 }
 
-/// The line that `LINKS` must have for this link. The narration and the claims of a story may change, so only the lines
-/// of the nodes count.
+/// Returns the row that `LINKS` must contain for `link`: a checksum and the link. The checksum covers only the nodes'
+/// log lines, because the narration and the assertions of a story may change.
 fn expected_row(link: &str) -> String {
     let is_node_line = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
     let log: String =

@@ -1,4 +1,5 @@
-//! Clients and nodes of different versions. The answers of older nodes are literal, from a run of commit 98df1f8.
+//! Tests compatibility between clients and nodes of different versions. The replies of old nodes were recorded from the
+//! first release, commit 98df1f8.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -49,7 +50,7 @@ fn client_works_with_nodes_of_first_version() {
     }
 }
 
-/// The first version knows `watch`, the second `watch past` too. Neither has marks.
+/// The first version supports only `watch`, and the second also `watch past`. Neither supports `watch marks`.
 #[test]
 fn watch_works_with_nodes_of_first_two_versions() {
     for supported_request in ["watch", "watch past"] {
@@ -65,7 +66,7 @@ fn watch_works_with_nodes_of_first_two_versions() {
     }
 }
 
-/// Words that no version has yet.
+/// The mock node sends fields and error codes that no version has yet.
 #[test]
 fn client_works_with_nodes_of_future_version() {
     let status = format!("{OLD_STATUS} untrusted=node_3:asleep weight=5");
@@ -82,7 +83,7 @@ fn client_works_with_nodes_of_future_version() {
     );
 }
 
-/// The client of commit cbf6e5b refuses an answer with one field more. So new facts need a request of their own.
+/// The client of commit cbf6e5b rejects a reply with an extra field, so new information needs a new request.
 #[test]
 fn replies_have_no_fields_unknown_to_released_client() {
     let lab = Lab::start_with(3, &CALM);
@@ -110,7 +111,7 @@ fn replies_have_no_fields_unknown_to_released_client() {
     }
 }
 
-/// What a node of commit 98df1f8 says to a word that it does not know.
+/// Returns the error that a node of commit 98df1f8 sends for this peer message, or `None` if it accepts the message.
 fn old_node_error(line: &str, after_handshake: bool) -> Option<String> {
     let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
     match word {
@@ -126,7 +127,7 @@ fn old_node_error(line: &str, after_handshake: bool) -> Option<String> {
     }
 }
 
-/// Plays node 3 of commit 98df1f8 on one connection. True: it has refused a word.
+/// Acts as node 3 of commit 98df1f8 on one connection. Returns true if it rejected a message.
 fn serve_as_old_node(mut stream: TcpStream) -> bool {
     let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
     for (number, line) in reader.lines().map_while(Result::ok).enumerate() {
@@ -155,15 +156,15 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     lab.elect();
     let leader = lab.wait_for_leader();
-    lab.wait_until("several attempts", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
+    lab.wait_until("several connections are rejected", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
     for node in [1, 2] {
         let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
         lab.wait_for_lines(node, expected, 1);
         assert_eq!(lab.lines_with(node, expected).len(), 1, "{}", lab.story());
     }
-    assert_eq!(lab.ask(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "the others go on");
+    assert_eq!(lab.ask(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "nodes 1 and 2 must still commit");
 
-    // An old node connects again whenever it is greeted. If the others did the same, there would be no pause.
+    // An old node reconnects whenever it receives a hello. If the new nodes did so too, they would loop without pause.
     let before = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
         let answer = lab.ask(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
@@ -171,5 +172,5 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
         thread::sleep(Duration::from_millis(10));
     }
     let attempts = rejections.load(Ordering::Relaxed) - before;
-    assert!(attempts < 50, "{attempts} attempts to connect, 100 hellos");
+    assert!(attempts < 50, "100 hellos caused {attempts} connection attempts");
 }
