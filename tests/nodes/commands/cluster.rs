@@ -311,21 +311,21 @@ fn cluster_exits_if_its_data_is_deleted() {
 /// The test reads no output before `quit`, so some lines are still buffered in the client, and the rest in the node.
 #[test]
 fn quit_prints_pending_lines() {
-    const STRINGS: usize = 12_500;
+    const STRING_COUNT: usize = 12_500;
     let port = free_port();
     let mut command =
         client_command(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
     command.arg("--heartbeat-interval-ms=100").stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut cluster = command.spawn().unwrap();
     let mut bench =
-        client_command(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRINGS}")]);
+        client_command(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRING_COUNT}")]);
     let bench = bench.env("CLUSTER", format!("127.0.0.1:{port}")).output();
     cluster.stdin.as_mut().unwrap().write_all(b"quit\nstart 1\n").unwrap();
     let output = cluster.wait_with_output().unwrap();
     assert!(output.status.success() && bench.unwrap().status.success());
     let printed = String::from_utf8(output.stdout).unwrap();
     let count = printed.lines().filter(|line| line.contains(" COMMIT ") && line.contains('"')).count();
-    assert_eq!(count, STRINGS, "last line: {:?}", printed.lines().last());
+    assert_eq!(count, STRING_COUNT, "last line: {:?}", printed.lines().last());
 }
 
 /// A mark is the line number and checksum at the end of a log line.

@@ -120,7 +120,7 @@ fn faults_are_described_logged_and_shown_in_status() {
 
 /// The client must identify each node by the id that it reports, not by its position in the address list.
 #[test]
-fn commands_reach_right_nodes_when_addresses_are_reordered() {
+fn commands_find_nodes_when_addresses_are_reordered() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     let addresses = [2, 3, 1].map(|node| lab.address(node).to_string()).join(",");

@@ -116,13 +116,13 @@ fn client_skips_frozen_first_node() {
     let (frozen, live_leader) = (Played::new(|_| Reply::Hang), leader());
     let output = client(&[&frozen.address, &live_leader.address], &["--timeout", "2.5", "append", "x"]);
     done(&output, "ok 2@1 \"x\"\n");
-    let reading_leader = Played::with(STATUS_1, |line| match line {
+    let leader_with_data = Played::with(STATUS_1, |line| match line {
         "log" => say("2@1 \"x\"\nend next=3 commit=2"),
         "keys" => say("key \"a\" values=1\nend-of-keys applied=2 heard=0.012"),
         "get \"a\"" => say("value \"y\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
         _ => say("ok 4@1"),
     });
-    let addresses = [frozen.address.as_str(), &reading_leader.address];
+    let addresses = [frozen.address.as_str(), &leader_with_data.address];
     for (arguments, expected) in [
         (&["log"][..], "2@1 \"x\"\n"),
         (&["keys"], "\"a\" values=1\n"),
@@ -188,7 +188,7 @@ fn client_reports_long_wait_and_uncertain_outcome() {
 fn commands_report_no_error_before_first_election() {
     let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
     (1..=3).for_each(|node| lab.start_node(node));
-    let (peers, start) = (lab.peers(), |arguments| {
+    let (peers, spawn_client) = (lab.peers(), |arguments| {
         command(&[&lab.peers()], arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     });
     (1..=3).for_each(|node| lab.wait_for_lines(node, " connected: ", 2));
@@ -196,7 +196,7 @@ fn commands_report_no_error_before_first_election() {
     let notes: Vec<&str> = text(&status.stdout).lines().skip(4).collect();
     assert!(matches!(notes[..], [line] if line.starts_with("The first election has not happened yet")), "{notes:?}");
 
-    let (demo, mut append) = (start(&["demo", "--pause=0"]), start(&["append", "x"]));
+    let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet (timeout 30 s)");
     lab.elect();
@@ -336,13 +336,13 @@ fn invalid_cluster_variable_is_reported() {
 fn node_handles_hand_typed_requests() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
-    let answer = lab.ask(1, "\n  \nhelp\nappend \"x\"").unwrap();
-    assert!(answer[0].starts_with("help one request per line: append \"text\""), "{answer:?}");
-    assert!(answer[1].starts_with("ok "), "{answer:?}");
+    let reply = lab.ask(1, "\n  \nhelp\nappend \"x\"").unwrap();
+    assert!(reply[0].starts_with("help one request per line: append \"text\""), "{reply:?}");
+    assert!(reply[1].starts_with("ok "), "{reply:?}");
     assert!(lab.lines_with(1, "CLIENT").is_empty(), "a blank line must not be logged as an error: {}", lab.story());
-    let answer = lab.ask(1, "append \"x\" \"y\"").unwrap();
+    let reply = lab.ask(1, "append \"x\" \"y\"").unwrap();
     let expected_error = format!("found {}", quote(" \"y\""));
-    assert!(answer[0].contains(&expected_error), "the text must be escaped exactly once: {answer:?}");
+    assert!(reply[0].contains(&expected_error), "the text must be escaped exactly once: {reply:?}");
     lab.wait_for_lines(1, &expected_error, 1);
 }
 

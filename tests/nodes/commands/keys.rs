@@ -70,8 +70,8 @@ fn failed_put_reports_whether_it_may_still_commit() {
     });
     let output = client(&[&node.address], &["put", "a b", "x"]);
     failed(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
-    let refusing = leader_with(|_| say("error no-leader an election is on"));
-    let output = client(&[&refusing.address], &["--timeout", "0.5", "put", "a", "x"]);
+    let rejecting_node = leader_with(|_| say("error no-leader an election is on"));
+    let output = client(&[&rejecting_node.address], &["--timeout", "0.5", "put", "a", "x"]);
     gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
 
@@ -279,7 +279,7 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
     // UTF-16 with a byte order mark and CRLF, as PowerShell saves it.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();
     let input: Vec<u8> = format!("\u{feff}{input}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let start = |arguments: &[&str]| {
+    let spawn_with_input = |arguments: &[&str]| {
         let mut command = command(&[&peers], arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // Write in a thread and ignore errors, because the client may be killed before it has read all input.
@@ -287,21 +287,21 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
         thread::spawn(move || stdin.write_all(&input));
         child
     };
-    let mut interrupted = start(&["append", "-"]);
+    let mut interrupted = spawn_with_input(&["append", "-"]);
     let mut first_bytes = [0; 100];
     interrupted.stdout.take().unwrap().read_exact(&mut first_bytes).unwrap();
     interrupted.kill().unwrap();
     let stderr = interrupted.wait_with_output().unwrap().stderr;
     let session = text(&stderr).lines().next().and_then(|line| line.rsplit(' ').next()).unwrap().to_string();
 
-    let resumed = start(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
+    let resumed = spawn_with_input(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
     assert!(resumed.status.success() && text(&resumed.stdout).ends_with("\"line 500\"\n"), "{resumed:?}");
     let log = client(&[&peers], &["log"]);
     let strings: Vec<&str> =
         text(&log.stdout).lines().filter_map(|line| line.split_once(' ')).map(|(_, string)| string).collect();
     assert_eq!(strings, (1..=500).map(|n| format!("\"line {n}\"")).collect::<Vec<_>>());
     // A second resume appends nothing. It resends the last 64 lines, and the nodes repeat their original replies.
-    let resumed_again = start(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
+    let resumed_again = spawn_with_input(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
     assert_eq!(text(&resumed_again.stderr), "client: skipping the first 436 lines, which are already appended\n");
     assert_eq!(
         text(&resumed_again.stdout),

@@ -41,7 +41,7 @@ fn assert_round_trip(
         make_change(string).request(None).encode(&mut requests);
         requests.push('\n');
     }
-    assert!(lab.ask(1, &requests).unwrap().iter().all(|answer| answer.starts_with("ok ")));
+    assert!(lab.ask(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
 
     let read_all = || text(&client(&[&lab.peers()], read_arguments).stdout).to_owned();
     let (saved, path) = (read_all(), lab.data_dir(1).with_file_name("strings.txt"));
@@ -52,9 +52,9 @@ fn assert_round_trip(
         let output = command(&[&lab.peers()], append_arguments).stdin(File::open(&path).unwrap()).output().unwrap();
         assert!(output.status.success(), "{}", text(&output.stderr));
     }
-    let all = read_all();
-    assert_eq!(all.lines().count(), 4 * strings.len());
-    for (line, expected) in all.lines().zip(strings.iter().cycle()) {
+    let final_output = read_all();
+    assert_eq!(final_output.lines().count(), 4 * strings.len());
+    for (line, expected) in final_output.lines().zip(strings.iter().cycle()) {
         assert_eq!(unquote(&line[line.find('"').unwrap()..]).unwrap(), *expected);
     }
 }

@@ -35,7 +35,7 @@ fn assert_rejected(lab: &Lab, session: &str, key_flags: &[&str], input: &str, re
     assert_eq!(list_lengths(), before);
 }
 
-fn rows(count: usize) -> String {
+fn numbered_lines(count: usize) -> String {
     (1..=count).map(|n| format!("row {n}\n")).collect()
 }
 
@@ -43,17 +43,24 @@ fn rows(count: usize) -> String {
 fn resume_rejects_different_input() {
     let lab = Lab::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
-        let session = append(&lab, key_flags, &rows(100));
+        let session = append(&lab, key_flags, &numbered_lines(100));
         // The replayed lines are 37 to 100. Earlier lines can be compared only in the log, not in another list.
         let edited_lines = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
         for line in edited_lines {
-            let input = rows(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
+            let input =
+                numbered_lines(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
             assert_rejected(&lab, &session, key_flags, &input, &format!("line {line} is \"edited\", but "));
         }
         for count in [0, 20, 99] {
-            assert_rejected(&lab, &session, key_flags, &rows(count), &format!("ends before line {}, ", count + 1));
+            assert_rejected(
+                &lab,
+                &session,
+                key_flags,
+                &numbered_lines(count),
+                &format!("ends before line {}, ", count + 1),
+            );
         }
-        let output = resume(&lab, &session, key_flags, &rows(300));
+        let output = resume(&lab, &session, key_flags, &numbered_lines(300));
         assert!(output.status.success() && !text(&output.stderr).contains("compared"), "{output:?}");
         // The output has the 64 replayed lines and the 200 new lines.
         assert_eq!(text(&output.stdout).lines().count(), 264);
@@ -73,10 +80,10 @@ fn resume_rejects_different_input() {
 #[test]
 fn edited_list_line_is_rejected_after_earlier_resume() {
     let (lab, key_flags) = (Lab::start(1), ["--key", "a"]);
-    let session = append(&lab, &key_flags, &rows(2));
-    assert!(resume(&lab, &session, &key_flags, &rows(4)).status.success());
+    let session = append(&lab, &key_flags, &numbered_lines(2));
+    assert!(resume(&lab, &session, &key_flags, &numbered_lines(4)).status.success());
     for line in 1..=4 {
-        let input = rows(5).replace(&format!("row {line}"), "edited");
+        let input = numbered_lines(5).replace(&format!("row {line}"), "edited");
         assert_rejected(&lab, &session, &key_flags, &input, &format!("line {line} is \"edited\""));
     }
 }
@@ -84,11 +91,11 @@ fn edited_list_line_is_rejected_after_earlier_resume() {
 #[test]
 fn resume_rejects_different_key() {
     let lab = Lab::start(1);
-    let [_, log_session, a_session] =
-        [&["--key", "older"][..], &[], &["--key", "a"]].map(|key_flags| append(&lab, key_flags, &rows(2)));
-    assert_rejected(&lab, &a_session, &[], &rows(3), "did not append to the log");
-    for (session, key) in [(&a_session, "older"), (&a_session, "absent"), (&log_session, "a")] {
-        assert_rejected(&lab, session, &["--key", key], &rows(3), &format!("did not append to \"{key}\""));
+    let [_, log_session, list_session] =
+        [&["--key", "older"][..], &[], &["--key", "a"]].map(|key_flags| append(&lab, key_flags, &numbered_lines(2)));
+    assert_rejected(&lab, &list_session, &[], &numbered_lines(3), "did not append to the log");
+    for (session, key) in [(&list_session, "older"), (&list_session, "absent"), (&log_session, "a")] {
+        assert_rejected(&lab, session, &["--key", key], &numbered_lines(3), &format!("did not append to \"{key}\""));
     }
 }
 
@@ -96,11 +103,11 @@ fn resume_rejects_different_key() {
 fn resume_succeeds_despite_writes_of_other_clients() {
     let lab = Lab::start(1);
     for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
-        let session = append(&lab, &["--key", key], &rows(10));
+        let session = append(&lab, &["--key", key], &numbered_lines(10));
         assert!(lab.ask(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
         // The other client's write lies first after the replayed lines, then among them, and then before them.
         for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
-            let output = resume(&lab, &session, &["--key", key], &rows(count));
+            let output = resume(&lab, &session, &["--key", key], &numbered_lines(count));
             assert!(output.status.success() && text(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
             assert_eq!(text(&output.stderr).matches("cannot be compared").count(), warnings, "{output:?}");
         }

@@ -24,7 +24,7 @@ fn checksum(index: u64) -> String {
 /// Returns the unmarked log output of a correct run: node_1 leads term 1 and crashes, node_2 leads term 2, and node_1
 /// restarts.
 fn valid_log() -> String {
-    let checksum = checksum(2);
+    let sum = checksum(2);
     format!(
         "12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, {SETTINGS}, new disk 0000000000000001
 12:00:00.002 node_2 t0  FOLLOWER  START      node_2 of 3, {SETTINGS}, new disk 0000000000000002
@@ -69,7 +69,7 @@ fn valid_log() -> String {
 12:00:16.006 node_2 t2  LEADER    REPLICATED 1@1..3@2 on node_3: 2 of 3
 12:00:16.006 node_2 t2  LEADER    COMMIT     3@2 no-op
 12:00:16.007 node_3 t2  FOLLOWER  COMMIT     3@2 no-op
-12:00:17.001 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, log through 2@1 sum={checksum}, disk 0000000000000001
+12:00:17.001 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, log through 2@1 sum={sum}, disk 0000000000000001
 12:00:17.002 node_1 t2  FOLLOWER  TERM       t1 -> t2: node_2 is at t2
 12:00:17.002 node_1 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:17.002 node_1 t2  FOLLOWER  APPEND     3@2 no-op from leader node_2
@@ -118,7 +118,7 @@ fn valid_log_passes_with_full_checklist() {
 }
 
 #[test]
-fn passing_report_states_limits_of_check() {
+fn passing_report_lists_what_was_not_checked() {
     let unmarked = "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
     assert_report(&valid_log(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
     let valid_log = valid_log();

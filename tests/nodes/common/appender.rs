@@ -38,9 +38,9 @@ impl Appender {
     /// Like [`Self::append`], but for any write. Sends `VERB SESSION SEQUENCE ARGUMENTS`.
     pub fn write(&mut self, verb: &str, arguments: &str, deadline: Instant) -> Result<EntryId, String> {
         if self.session.is_empty() {
-            let answer = self.request_with_retries("session", deadline)?;
-            let Answer::Session(session) = answer else {
-                return Err(format!("unexpected reply to session: {answer:?}"));
+            let reply = self.request_with_retries("session", deadline)?;
+            let Answer::Session(session) = reply else {
+                return Err(format!("unexpected reply to session: {reply:?}"));
             };
             self.session = session.to_string();
         }
@@ -63,7 +63,7 @@ impl Appender {
                 | Some(Answer::Error { code: ErrorCode::NoLeader | ErrorCode::Busy, .. } | Answer::Unknown { .. }) => {
                     None
                 }
-                Some(answer) => return Ok(answer),
+                Some(reply) => return Ok(reply),
             };
             if Instant::now() > deadline {
                 return Err(format!("{request} timed out"));

@@ -355,9 +355,9 @@ impl Lab {
         let mut connection = self.connect(node)?;
         connection.send(lines)?;
         connection.stream.shutdown(Shutdown::Write)?;
-        let mut answer = String::new();
-        connection.reader.read_to_string(&mut answer)?;
-        Ok(answer.lines().map(str::to_string).collect())
+        let mut reply = String::new();
+        connection.reader.read_to_string(&mut reply)?;
+        Ok(reply.lines().map(str::to_string).collect())
     }
 
     /// Injects a fault and returns the reply line. Does not wait for the connection to close, which takes long if the
@@ -369,8 +369,8 @@ impl Lab {
     }
 
     pub fn status(&self, node: usize) -> Option<NodeStatus> {
-        let answer = self.ask(node, "status").ok()?;
-        match Answer::decode(answer.first()?) {
+        let reply = self.ask(node, "status").ok()?;
+        match Answer::decode(reply.first()?) {
             Ok(Answer::Status(status)) => Some(*status),
             _ => None,
         }
@@ -405,10 +405,10 @@ impl Lab {
     pub fn readmit(&self, node: usize) {
         let mut may_have_succeeded = false;
         self.wait_until("the node is readmitted", || {
-            let answer = self.ask(self.leader()?, &format!("readmit node_{node}")).ok()?;
-            let answer = answer.first()?;
-            may_have_succeeded |= answer.starts_with("unknown ");
-            (answer.starts_with("ok ") || may_have_succeeded && answer.starts_with("error not-refused ")).then_some(())
+            let reply = self.ask(self.leader()?, &format!("readmit node_{node}")).ok()?;
+            let reply = reply.first()?;
+            may_have_succeeded |= reply.starts_with("unknown ");
+            (reply.starts_with("ok ") || may_have_succeeded && reply.starts_with("error not-refused ")).then_some(())
         });
     }
 

@@ -30,7 +30,7 @@ fn log_lines_have_marks_disk_ids_and_colours() {
     for node in 1..=3 {
         let lines = lab.marked_lines(node);
         for (line, number) in lines.iter().zip(1..) {
-            assert_eq!(split_mark(line).map(|(_, found)| found), Some(number), "{line}");
+            assert_eq!(split_mark(line).map(|(_, line_number)| line_number), Some(number), "{line}");
         }
         let is_disk_id = |disk: &str| disk.len() == 16 && disk.bytes().all(|digit| digit.is_ascii_hexdigit());
         let ends_with_disk_id = |topic: &str, separator: &str| {
@@ -45,11 +45,11 @@ fn log_lines_have_marks_disk_ids_and_colours() {
 
     let dir = TempDir::new();
     let peers = format!("1=127.0.0.1:{}", free_port());
-    for (flag, term, is_coloured) in
+    for (flag, terminal_type, is_coloured) in
         [(&["--color", "always"][..], "dumb", true), (&[], "dumb", false), (&[], "xterm", true)]
     {
         let mut command = node_command(&["1", "--peers", &peers]);
-        command.args(flag).env("COLOR", "always").env("TERM", term).current_dir(dir.path());
+        command.args(flag).env("COLOR", "always").env("TERM", terminal_type).current_dir(dir.path());
         let line = first_log_line(command);
         assert_eq!(line.contains('\u{1b}'), is_coloured, "{line}");
         assert!(line.contains("#1"), "{line}");
@@ -67,17 +67,17 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
     let mut command = make_command();
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-    let upgraded = format!(" DISK       {data_dir}: an earlier version wrote it; it has today's format now #");
-    assert!(lines.any(|line| with_plain_paths(&line).contains(&upgraded)), "{upgraded}");
+    let upgrade_message = format!(" DISK       {data_dir}: an earlier version wrote it; it has today's format now #");
+    assert!(lines.any(|line| with_plain_paths(&line).contains(&upgrade_message)), "{upgrade_message}");
     child.kill().and_then(|()| child.wait()).unwrap();
 
     let format_file = dir.path().join("format");
     assert_eq!(fs::read_to_string(&format_file).unwrap(), "2\n");
     fs::write(&format_file, "3\n").unwrap();
     let wal_before = fs::read(dir.path().join("wal.1")).unwrap();
-    let refused = run_with_stdin(make_command(), "");
+    let output = run_with_stdin(make_command(), "");
     let expected = "the directory has format 3, and this program knows the formats up to 2; ";
-    assert!(refused.status.code() == Some(1) && utf8(&refused.stderr).contains(expected), "{refused:?}");
+    assert!(output.status.code() == Some(1) && utf8(&output.stderr).contains(expected), "{output:?}");
     assert!(fs::read(dir.path().join("wal.1")).unwrap() == wal_before);
 }
 
@@ -118,7 +118,7 @@ fn client_supports_resume_marks_and_html_output() {
 #[test]
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
-fn exam_prints_its_table() {
+fn exam_prints_csv_table() {
     crate::common::installed::require("python3");
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
@@ -132,10 +132,10 @@ fn exam_prints_its_table() {
 fn protocol_supports_marks_and_unterminated_reads() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
-    for (request, answer) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
+    for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
     {
         let mut watcher = lab.open(1);
-        lines::assert_replies(&mut watcher, request, &[answer]);
+        lines::assert_replies(&mut watcher, request, &[pattern]);
         lab.append("x");
         assert!(split_mark(&watcher.line().unwrap()).is_some(), "{request}");
     }

@@ -146,8 +146,8 @@ fn only_reads_may_omit_final_newline() {
         ("session", "session #-*"),
         ("help", "help"),
     ] {
-        let answer = send_and_close(&lab, 1, request.as_bytes());
-        assert!(answer.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {answer:?}");
+        let reply = send_and_close(&lab, 1, request.as_bytes());
+        assert!(reply.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {reply:?}");
     }
     let mut watcher = lab.open(1);
     let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream.shutdown(Shutdown::Write));
@@ -155,8 +155,8 @@ fn only_reads_may_omit_final_newline() {
     for request in
         ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash", "log from=2 lo", "hel"]
     {
-        let answer = send_and_close(&lab, 1, request.as_bytes());
-        assert!(matches!(&answer[..], [reply] if matches_pattern(reply, "error bad-request")), "{request}: {answer:?}");
+        let reply = send_and_close(&lab, 1, request.as_bytes());
+        assert!(matches!(&reply[..], [reply] if matches_pattern(reply, "error bad-request")), "{request}: {reply:?}");
     }
     let log = send_and_close(&lab, 1, b"log\nget \"k\"\n");
     assert!(log.len() == 4 && log[2] == "value \"a\"", "the rejected writes must have no effect: {log:?}");
@@ -230,13 +230,13 @@ fn readmit_works_for_one_lost_disk_but_not_for_majority() {
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a]);
     lab.wait_until("the node is readmitted", || {
-        let answer = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
-        matches_pattern(answer.first()?, "ok #@#").then_some(())
+        let reply = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
+        matches_pattern(reply.first()?, "ok #@#").then_some(())
     });
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a, follower_b]);
     lab.wait_until("the readmission is refused", || {
-        let answer = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
-        matches_pattern(answer.first()?, "error cannot-readmit").then_some(())
+        let reply = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
+        matches_pattern(reply.first()?, "error cannot-readmit").then_some(())
     });
 }

@@ -99,14 +99,14 @@ fn replies_have_no_fields_unknown_to_released_client() {
         ("fault heal", &["ok fault"]),
         ("status", &[super::lines::STATUS_PATTERN]),
     ] {
-        let answer = lab.ask(leader, request).unwrap_or_default();
+        let reply = lab.ask(leader, request).unwrap_or_default();
         let count_words = |line: &str| line.split(' ').count();
         let is_exact_match = |(line, pattern): (&String, &&str)| {
             matches_pattern(line, pattern) && count_words(line) == count_words(pattern)
         };
         assert!(
-            answer.len() == patterns.len() && answer.iter().zip(patterns).all(is_exact_match),
-            "{request}: {answer:?}"
+            reply.len() == patterns.len() && reply.iter().zip(patterns).all(is_exact_match),
+            "{request}: {reply:?}"
         );
     }
 }
@@ -167,8 +167,8 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
     // An old node reconnects whenever it receives a hello. If the new nodes did so too, they would loop without pause.
     let before = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
-        let answer = lab.ask(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
-        assert!(answer.first().is_some_and(|hello| hello.starts_with("hello node_")), "{answer:?}");
+        let reply = lab.ask(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
+        assert!(reply.first().is_some_and(|hello| hello.starts_with("hello node_")), "{reply:?}");
         thread::sleep(Duration::from_millis(10));
     }
     let attempts = rejections.load(Ordering::Relaxed) - before;
