@@ -63,6 +63,10 @@ fn bench_reports_unreachable_cluster() {
     assert_eq!(output.status.code(), Some(1));
     assert!(utf8(&output.stderr).contains("no request succeeded: no leader"), "{}", utf8(&output.stderr));
     assert!(utf8(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", utf8(&output.stderr));
+}
+
+#[test]
+fn bench_rejects_invalid_arguments() {
     for invalid_arguments in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
         assert_eq!(bench("127.0.0.1:1", &invalid_arguments).status.code(), Some(2), "{invalid_arguments:?}");
     }

@@ -299,9 +299,21 @@ fn write_and_read_are_aliases_of_put_and_get() {
     let addresses = [node.address.as_str()];
     done(&client(&addresses, &["write", "a", "x"]), "ok 2@1 put \"a\" \"x\"\n");
     done(&client(&addresses, &["read", "a"]), "\"x\"\n");
+}
+
+#[test]
+fn mistyped_command_gets_suggestion() {
+    let node = leader();
+    let addresses = [node.address.as_str()];
     for (typo, suggestion) in [("stauts", "status"), ("apend", "append"), ("colums", "columns"), ("veryfy", "verify")] {
         failed(&client(&addresses, &[typo]), 2, &[&format!("unknown command {typo:?}; did you mean {suggestion}?")]);
     }
+}
+
+#[test]
+fn unknown_scenario_is_rejected_and_list_is_numbered() {
+    let node = leader();
+    let addresses = [node.address.as_str()];
     failed(&client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
     failed(&client(&addresses, &["scenario", "0"]), 2, &["unknown scenario \"0\""]);
     let list = client(&addresses, &["scenario"]);

@@ -93,6 +93,10 @@ fn get_reads_from_leader_and_prints_one_string_per_line() {
     done(&output, "");
     assert_eq!(text(&output.stderr), "-- \"empty\" has an empty list\n");
     failed(&client(&addresses, &["get", "b"]), 1, &["no such key: \"b\"\nhelp: ", " keys` lists"]);
+}
+
+#[test]
+fn get_suggests_stale_read_without_leader() {
     let leaderless = Played::new(|_| say(&STATUS_2.replace("leader=node_1", "leader=none")));
     let output = client(&[&leaderless.address], &["--timeout", "0.5", "get", "a"]);
     gave_up(&output, &["no leader was found within 0.5 s", "--stale"]);
@@ -139,6 +143,10 @@ fn keys_reads_all_pages() {
         _ => Reply::Close,
     });
     done(&client(&[&node.address], &["keys"]), "\"a\" values=2\n\"b c\" values=0\n");
+}
+
+#[test]
+fn keys_reports_empty_store() {
     let empty = Played::with(STATUS_1, |_| say(&format!("end-of-keys {FRESHNESS}")));
     let output = client(&[&empty.address], &["keys"]);
     done(&output, "");

@@ -254,6 +254,10 @@ fn committed_entry_lost_in_restart_fails() {
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
     let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
     assert_report(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
+}
+
+#[test]
+fn new_leader_without_committed_entry_fails() {
     let text: String = valid_log()
         .split_inclusive('\n')
         .filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1"))
@@ -290,7 +294,11 @@ fn missing_or_altered_lines_are_reported_with_location() {
     assert_report(&partial_log[..partial_log.len() - 15], 3, &expected);
     let altered_log = full_log.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
     assert_report(&altered_log, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
-    // The examples in the manual are an excerpt from a real run, so their marks must be valid.
+}
+
+/// The examples are an excerpt from a real run, so the output is incomplete but unaltered.
+#[test]
+fn log_examples_in_manual_have_valid_marks() {
     let report = assert_report(
         include_str!("../../../client/docs/log.md"),
         3,
@@ -301,9 +309,6 @@ fn missing_or_altered_lines_are_reported_with_location() {
 
 #[test]
 fn invalid_arguments_or_input_are_rejected() {
-    let dir = TempDir::new();
-    let log = dir.path().join("log").display().to_string();
-    fs::write(&log, valid_log()).unwrap();
     let valid_log = valid_log();
     let (one_line, ten_nodes) =
         (valid_log.replace('\n', " "), valid_log.lines().next().unwrap().replace("of 3", "of 10"));
@@ -324,7 +329,14 @@ fn invalid_arguments_or_input_are_rejected() {
         assert_eq!((code, &*report, stderr.lines().count()), (Some(2), "", 1), "{stderr}");
         assert!(stderr.contains(expected_error), "{stderr}");
     }
-    let (code, report, _) = verify(&[&log, "-"], &valid_log);
+}
+
+#[test]
+fn same_log_given_twice_is_deduplicated() {
+    let dir = TempDir::new();
+    let log = dir.path().join("log").display().to_string();
+    fs::write(&log, valid_log()).unwrap();
+    let (code, report, _) = verify(&[&log, "-"], &valid_log());
     assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
 }
 

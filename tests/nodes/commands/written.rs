@@ -49,7 +49,13 @@ fn output_flags_do_not_overwrite_unrelated_files() {
             assert_eq!(fs::read_to_string(&file).unwrap(), contents, "{flag}");
         }
     }
-    failed(&client(&[], &["columns", "--html", &keep_dir, "run_2.log"]), 2, &["--html: ", " is a folder"]);
+}
+
+#[test]
+fn html_flag_rejects_directory() {
+    let dir = TempDir::new();
+    let path = dir.path().display().to_string();
+    failed(&client(&[], &["columns", "--html", &path, "run_2.log"]), 2, &["--html: ", " is a folder"]);
 }
 
 #[test]

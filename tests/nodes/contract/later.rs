@@ -24,7 +24,7 @@ fn split_mark(line: &str) -> Option<(&str, u64)> {
 }
 
 #[test]
-fn log_lines_have_marks_disk_ids_and_colours() {
+fn log_lines_have_marks_and_disk_ids() {
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     for node in 1..=3 {
@@ -42,7 +42,10 @@ fn log_lines_have_marks_disk_ids_and_colours() {
             (Some(true), Some(true))
         );
     }
+}
 
+#[test]
+fn dumb_terminal_disables_colour_unless_flag_forces_it() {
     let dir = TempDir::new();
     let peers = format!("1=127.0.0.1:{}", free_port());
     for (flag, terminal_type, is_coloured) in

@@ -71,12 +71,15 @@ const SETTINGS: [(&str, &str, &str); 9] = [
 ];
 
 #[test]
-fn node_reads_settings_from_flags_and_variables() {
+fn node_prints_version_and_default_settings() {
     assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION);
     let help = expect_exit(0, node_command(&["--help"]), "");
     let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
     assert!(defaults.iter().all(|default| help.contains(default)), "{help}");
+}
 
+#[test]
+fn node_reads_settings_from_flags_and_variables() {
     let dir = TempDir::new();
     let address = format!("127.0.0.1:{}", free_port());
     let peers = format!("1={address}");
