@@ -186,7 +186,7 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     command.args(["-c", JOB_CONTROL_SCRIPT, &program("client")]);
     let mut cluster = ClusterProcess::start_with(command, 1);
     cluster.wait_for_line(&["candidate -> leader"]);
-    cluster.send_command("\x1a");
+    cluster.send_command("\x1a"); // Ctrl-Z
     cluster.wait_for_line(&["[1]", "Running"]);
     cluster.send_command("stop 1");
     cluster.wait_for_line(&["client", "node_1 is killed"]);

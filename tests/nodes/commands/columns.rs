@@ -54,7 +54,7 @@ fn columns_reports_invalid_input_with_hints() {
     failed(&columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]), 1, &["cannot write ", "page.html: "]);
 }
 
-/// This is the situation in `client columns … | head -1`.
+/// Imitates `client columns … | head -1`.
 #[test]
 fn columns_exits_successfully_when_stdout_is_closed() {
     let dir = TempDir::new();

@@ -193,6 +193,7 @@ fn commands_report_no_error_before_first_election() {
     });
     (1..=3).for_each(|node| lab.wait_for_lines(node, " connected: ", 2));
     let status = client(&[&peers], &["status"]);
+    // Skip the table, which has a header and three rows.
     let notes: Vec<&str> = text(&status.stdout).lines().skip(4).collect();
     assert!(matches!(notes[..], [line] if line.starts_with("The first election has not happened yet")), "{notes:?}");
 
@@ -226,7 +227,7 @@ fn responsive_new_leader_causes_no_wait_warning() {
         let leader = Played::new(move |line| match line {
             "session" => Reply::Say(SESSION.to_string()),
             "status" => {
-                // The follower's answer arrives first.
+                // Let the follower's reply arrive first.
                 std::thread::sleep(Duration::from_millis(30));
                 let candidate =
                     STATUS_1.replace("role=leader", "role=candidate").replace("leader=node_1", "leader=none");

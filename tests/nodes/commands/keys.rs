@@ -175,8 +175,9 @@ fn stale_read_uses_one_node_and_names_it() {
     let addresses = [unused.as_str(), &follower.address, &leader.address];
     let output = client(&addresses, &["get", "a", "--stale"]);
     done(&output, "\"old\"\n\"too\"\n");
-    let expected_note = "-- node_2's local copy (follower of node_1, term 3): applied through 5, has not heard from a leader since it started\n\
-                 -- it is at least 2 entries behind: index 7 is committed\n";
+    let expected_note = "-- node_2's local copy (follower of node_1, term 3): applied through 5, \
+                         has not heard from a leader since it started\n\
+                         -- it is at least 2 entries behind: index 7 is committed\n";
     assert_eq!(text(&output.stderr), expected_note);
     assert!(leader.heard().iter().all(|line| line == "status"), "all pages must come from the same node");
     let output = client(&addresses, &["get", "a", "--node=1"]);

@@ -105,7 +105,8 @@ fn resume_succeeds_despite_writes_of_other_clients() {
     for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append(&lab, &["--key", key], &numbered_lines(10));
         assert!(lab.ask(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
-        // The other client's write lies first after the replayed lines, then among them, and then before them.
+        // The other client's write is after the replayed lines in round 1, among them in round 2, and before them in
+        // round 3. `warnings` is the expected number of "cannot be compared" messages.
         for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
             let output = resume(&lab, &session, &["--key", key], &numbered_lines(count));
             assert!(output.status.success() && text(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));

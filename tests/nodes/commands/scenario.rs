@@ -94,8 +94,8 @@ fn list_shows_all_scenarios() {
 }
 
 /// The claim in line 8 is false, because nodes 1 and 2 have appended the string. Only node_3 has not received it yet.
-const CUSTOM_STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 hello\ndeliver 1->2\nsee 2: APPEND hello\nnever 3: APPEND hello\n\
-                   never APPEND \"hello\"\ndeliver\nsee *: COMMIT \"hello\"\n";
+const CUSTOM_STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 hello\ndeliver 1->2\nsee 2: APPEND hello\n\
+                            never 3: APPEND hello\nnever APPEND \"hello\"\ndeliver\nsee *: COMMIT \"hello\"\n";
 
 #[test]
 fn custom_story_runs_from_file_or_stdin() {
@@ -124,7 +124,7 @@ fn scenarios_run_on_live_cluster() {
     lab.append("before");
     let addresses: Vec<String> = (1..=lab.size()).map(|node| lab.address(node).to_string()).collect();
     let addresses = addresses.join(",");
-    // The first scenario leaves node_1 as the leader, and the second must nevertheless elect it again.
+    // The first scenario leaves node_1 as the leader, and the second starts with an election that node_1 must win.
     let scenarios = ["typical-run", "dead-leader"];
     let mut command = played::command(&[&addresses], &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat());
     let output = command.output().unwrap();

@@ -146,7 +146,8 @@ fn full_cluster_restart_is_not_dead_leader_or_follower() {
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
-/// Such a node had no time to catch up. The other nodes are still checked, and the output counts as complete.
+/// A node that stops right after its restart has no time to catch up. The other nodes are still checked, and the output
+/// counts as complete.
 #[test]
 fn node_stopped_right_after_restart_need_not_catch_up() {
     let recovered_state = format!("log through 2@1 sum={}, disk 0000000000000001\n", checksum(2));

@@ -1,5 +1,5 @@
-//! Tests the flags that name an output file. An existing file may be replaced only if it is empty or was written by the
-//! same command.
+//! Tests the flags that name an output file, such as `--csv` of the autograder (`client exam`). An existing file may be
+//! replaced only if it is empty or was written by the same command.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ const OLD_PAGE_PREFIXES: [&str; 2] = [
      <meta name=\"color-scheme\" content=\"light dark\">\n<title>raft-lab</title>\n",
 ];
 
-/// This happens by accident with `--csv node_*.py`, where the shell passes the first match as the flag's value.
+/// A user can name such a file by accident: in `--csv node_*.py`, the first match becomes the flag's value.
 #[test]
 #[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn output_flags_do_not_overwrite_unrelated_files() {

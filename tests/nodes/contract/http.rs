@@ -12,9 +12,9 @@ use crate::common::{CALM, Lab};
 const PUT_BODY: &str = r#"{"type":"PUT","value":["cat","dog"]}"#;
 
 /// The JSON members of `/admin/status`.
-const STATUS_MEMBERS: &str = "version revision self state leader has_quorum partner_nodes_count readonly_nodes_count log_len \
-    last_applied commit_idx raft_term next_node_idx_count match_idx_count leader_commit_idx uptime self_code_version \
-    enabled_code_version";
+const STATUS_MEMBERS: &str = "version revision self state leader has_quorum partner_nodes_count readonly_nodes_count \
+    log_len last_applied commit_idx raft_term next_node_idx_count match_idx_count leader_commit_idx uptime \
+    self_code_version enabled_code_version";
 
 /// Returns the names of the members that the leader's status has for the peer `node`.
 fn peer_members(lab: &Lab, node: usize) -> String {

@@ -1,6 +1,7 @@
-//! Backward-compatibility tests for the interfaces that the release at commit 4624594 added to that at cbf6e5b. One of
-//! them is the *mark*, the line number and checksum at the end of a log line. That release's XML-RPC interface is
-//! tested in `lab_client.rs`, and the exit codes of `client exam` in `exam/ends.rs`.
+//! Backward-compatibility tests for the interfaces that were added between the releases cbf6e5b and 4624594, such as
+//! the *mark* (the line number and checksum at the end of a log line). In the patterns, `#` matches a number and `*`
+//! matches the rest of a word. Two more additions are tested elsewhere: XML-RPC in `lab_client.rs`, and the exit codes
+//! of the autograder (`client exam`) in `exam/ends.rs`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -34,9 +34,9 @@ fn send_and_close(lab: &Lab, node: usize, bytes: &[u8]) -> Vec<String> {
     std::iter::from_fn(next_line).collect()
 }
 
-pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_# last=#@# commit=# applied=# leader-commit=# \
-    snapshot=#@# log-len=# log-bytes=# snapshot-bytes=# keys=# peers=node_#:up,node_#:up progress=* heard=#.# size=3 \
-    uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=#";
+pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_# last=#@# commit=# applied=# \
+    leader-commit=# snapshot=#@# log-len=# log-bytes=# snapshot-bytes=# keys=# peers=node_#:up,node_#:up progress=* \
+    heard=#.# size=3 uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=#";
 
 const TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";

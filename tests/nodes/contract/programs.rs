@@ -159,12 +159,13 @@ fn client_appends_and_reads() {
     assert_log_line(&line.unwrap_or_default());
 }
 
-const STATUS_MEMBERS: &str = "node up role term leader last_index last_term commit_index last_applied leader_commit_index lag \
-    snapshot_index snapshot_term log_len log_bytes snapshot_bytes keys peers_up peers untrusted heard_seconds \
-    uptime_seconds entries_written syncs messages_sent bytes_sent entries_per_second queue_most";
+const STATUS_MEMBERS: &str = "node up role term leader last_index last_term commit_index last_applied \
+    leader_commit_index lag snapshot_index snapshot_term log_len log_bytes snapshot_bytes keys peers_up peers \
+    untrusted heard_seconds uptime_seconds entries_written syncs messages_sent bytes_sent entries_per_second \
+    queue_most";
 
-const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors writes reads latency_unit leader entries \
-    syncs_an_entry messages_an_entry count per_second p50 p90 p99 p99.9 max";
+const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors writes reads latency_unit leader \
+    entries syncs_an_entry messages_an_entry count per_second p50 p90 p99 p99.9 max";
 
 #[test]
 fn bench_fault_and_log_commands_keep_their_interface() {
@@ -223,6 +224,7 @@ fn bench_fault_and_log_commands_keep_their_interface() {
     expect_exit(2, client_command(&["verify", "-"]), "no log\n");
     let page = dir.path().join("run.html").display().to_string();
     expect_exit(0, client_command(&["columns", &file, "--no-heartbeats", "--width", "100", "--color", "never"]), "");
+    // The first 12 characters of a log line are its timestamp.
     let (from, to) = (&log[0][..12], &log[log.len() - 1][..12]);
     expect_exit(0, client_command(&["columns", "-", "--html", &page, "--from", from, "--to", to]), &log.concat());
     assert!(fs::read_to_string(&page).is_ok_and(|page| page.contains("<html")));
@@ -239,7 +241,7 @@ fn client_runs_cluster_and_scenario() {
     let mut cluster = client_command(&[&["cluster", "1"], &location_flags[..], &settings, &timers].concat());
     let mut cluster = cluster.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(cluster.stdout.take().unwrap()).lines().map_while(Result::ok);
-    // Each line of a node comes after its name.
+    // Each log line is prefixed with the name of its node.
     assert!(lines.any(|line| line.contains(" START ") && line.contains("node_1")));
     cluster.stdin.take().unwrap().write_all(b"help\nstop 1\nstart 1\nquit\n").unwrap();
     lines.for_each(drop);
