@@ -8,11 +8,11 @@ use std::time::Duration;
 use crate::common::{Connection, Lab, PATIENCE, while_trickling};
 
 /// The tests play node 3.
-const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
+const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 
 /// A client's lines, those of a peer after its hello, and wrong hellos. In the last one of each, other bytes take the
 /// place of `#`.
-const CLIENT: [&str; 7] = [
+const BAD_CLIENT_LINES: [&str; 7] = [
     "nonsense",
     "append \"x\" ",
     "append \"x\" \"y\"",
@@ -21,7 +21,7 @@ const CLIENT: [&str; 7] = [
     "append 0-9f3a 1 \"x\"",
     "append \"#\"",
 ];
-const PEER: [&str; 7] = [
+const BAD_PEER_LINES: [&str; 7] = [
     "",
     "append \"x\"",
     "hello node_2 of 3 disk=0000000000000003",
@@ -30,7 +30,7 @@ const PEER: [&str; 7] = [
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1000000000 1@1 no-op",
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1 1@1 append \"#\"",
 ];
-const HELLOS: [&str; 6] = [
+const BAD_HELLOS: [&str; 6] = [
     "hello node_3 of 5 disk=0000000000000003",
     "hello node_2 of 2 disk=0000000000000003",
     "hello node_4 of 3 disk=0000000000000003",
@@ -40,32 +40,34 @@ const HELLOS: [&str; 6] = [
 ];
 
 /// The lines, and the last one with bytes that are no text, and too many.
-fn lines(lines: &[&str]) -> Vec<Vec<u8>> {
-    let (before, after) = lines[lines.len() - 1].split_once('#').unwrap_or_default();
-    let control: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
-    let long = [64 * 1024 + 1, 1024 * 1024, 3 * 1024 * 1024].map(|bytes| "x".repeat(bytes).into_bytes());
-    let odd = control.iter().map(|bytes| bytes.to_vec()).chain(long);
-    let odd = odd.map(|bytes| [before.as_bytes(), &bytes, after.as_bytes()].concat());
-    let whole = lines[..lines.len() - 1].iter().map(|line| line.as_bytes().to_vec());
-    whole.chain(odd).map(|line| [line, vec![b'\n']].concat()).collect()
+fn expand_templates(templates: &[&str]) -> Vec<Vec<u8>> {
+    let (before, after) = templates[templates.len() - 1].split_once('#').unwrap_or_default();
+    let invalid: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
+    let oversized = [64 * 1024 + 1, 1024 * 1024, 3 * 1024 * 1024].map(|len| "x".repeat(len).into_bytes());
+    let fillers = invalid.iter().map(|bytes| bytes.to_vec()).chain(oversized);
+    let filled = fillers.map(|bytes| [before.as_bytes(), &bytes, after.as_bytes()].concat());
+    let plain = templates[..templates.len() - 1].iter().map(|line| line.as_bytes().to_vec());
+    plain.chain(filled).map(|line| [line, vec![b'\n']].concat()).collect()
 }
 
 /// A connection on which the hello has been exchanged.
-fn greeted(lab: &Lab, node: usize) -> Connection {
+fn connect_as_peer(lab: &Lab, node: usize) -> Connection {
     let mut connection = lab.open(node);
-    let sent = connection.send(HELLO);
-    let answer = connection.line().unwrap_or_default();
-    assert!(sent.is_ok() && answer.starts_with(&format!("hello node_{node} of 3 disk=")), "{answer:?}");
+    let sent = connection.send(VALID_HELLO);
+    let reply = connection.line().unwrap_or_default();
+    assert!(sent.is_ok() && reply.starts_with(&format!("hello node_{node} of 3 disk=")), "{reply:?}");
     connection
 }
 
 /// Sends this and returns all lines until the node closes the connection. It must change nothing.
-fn answer(lab: &Lab, node: usize, mut connection: Connection, what: &[u8], half_closed: bool) -> Vec<String> {
-    let state = || lab.wait_until("a status", || lab.status(node).map(|now| (now.term, now.last, now.commit)));
-    let (before, shown) = (state(), String::from_utf8_lossy(&what[..what.len().min(120)]).escape_debug().to_string());
+fn send_bad_input(lab: &Lab, node: usize, mut connection: Connection, input: &[u8], half_close: bool) -> Vec<String> {
+    let state =
+        || lab.wait_until("a status", || lab.status(node).map(|status| (status.term, status.last, status.commit)));
+    let (before, preview) =
+        (state(), String::from_utf8_lossy(&input[..input.len().min(120)]).escape_debug().to_string());
     // A long line may be refused before its end: then the rest of it cannot be written.
-    let _ = connection.send_bytes(what);
-    if half_closed {
+    let _ = connection.send_bytes(input);
+    if half_close {
         let _ = connection.stream.shutdown(Shutdown::Write);
     }
     let mut bytes = Vec::new();
@@ -73,35 +75,35 @@ fn answer(lab: &Lab, node: usize, mut connection: Connection, what: &[u8], half_
     if let Err(error) = connection.reader.read_to_end(&mut bytes)
         && matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
     {
-        lab.fail(&format!("not closed after {shown}"));
+        lab.fail(&format!("not closed after {preview}"));
     }
-    assert_eq!(state(), before, "{shown}\n{}", lab.story());
-    let answer: Vec<String> = String::from_utf8_lossy(&bytes).lines().map(str::to_string).collect();
-    let is_short = answer.iter().all(|line| line.starts_with("error ") && line.len() < 400);
-    assert!(answer.len() < 2 && is_short, "{shown} was answered with {answer:?}");
-    answer
+    assert_eq!(state(), before, "{preview}\n{}", lab.story());
+    let reply: Vec<String> = String::from_utf8_lossy(&bytes).lines().map(str::to_string).collect();
+    let are_short_errors = reply.iter().all(|line| line.starts_with("error ") && line.len() < 400);
+    assert!(reply.len() < 2 && are_short_errors, "{preview} was answered with {reply:?}");
+    reply
 }
 
 #[test]
-fn bad_lines_are_refused_by_the_leader_and_by_a_follower() {
+fn leader_and_follower_reject_bad_lines() {
     let lab = Lab::two_of_three();
     for node in [1, 2] {
-        let itself = format!("hello node_{node} of 3 disk=0000000000000003\n");
-        assert_eq!(answer(&lab, node, lab.open(node), itself.as_bytes(), false).len(), 1, "{itself}");
-        for (kind, is_peer) in [(&CLIENT[..], false), (&PEER, true), (&HELLOS, false)] {
-            for what in lines(kind) {
-                let connection = if is_peer { greeted(&lab, node) } else { lab.open(node) };
-                let refusal = answer(&lab, node, connection, &what, false);
+        let own_hello = format!("hello node_{node} of 3 disk=0000000000000003\n");
+        assert_eq!(send_bad_input(&lab, node, lab.open(node), own_hello.as_bytes(), false).len(), 1, "{own_hello}");
+        for (templates, is_peer) in [(&BAD_CLIENT_LINES[..], false), (&BAD_PEER_LINES, true), (&BAD_HELLOS, false)] {
+            for input in expand_templates(templates) {
+                let connection = if is_peer { connect_as_peer(&lab, node) } else { lab.open(node) };
+                let reply = send_bad_input(&lab, node, connection, &input, false);
                 // If a line is refused while it arrives, the answer may be lost in a reset.
-                assert!(refusal.len() == 1 || what.len() > 512 * 1024, "{}", String::from_utf8_lossy(&what));
+                assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
             }
         }
         // A peer's line may be half of another: 99 of 991.
-        for what in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
+        for input in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
         {
-            assert_eq!(answer(&lab, node, greeted(&lab, node), what.as_bytes(), true), [""; 0]);
+            assert_eq!(send_bad_input(&lab, node, connect_as_peer(&lab, node), input.as_bytes(), true), [""; 0]);
         }
-        answer(&lab, node, lab.open(node), HELLO.as_bytes(), true);
+        send_bad_input(&lab, node, lab.open(node), VALID_HELLO.as_bytes(), true);
     }
     assert_eq!(lab.leaders().len(), 1, "{}", lab.story());
     lab.append("still here");
@@ -113,22 +115,22 @@ fn bad_lines_are_refused_by_the_leader_and_by_a_follower() {
 /// `node::connections::deadline_reader` has that.)
 #[test]
 #[ignore = "long"]
-fn lines_that_never_end() {
+fn node_closes_connection_if_line_never_ends() {
     let lab = Lab::two_of_three();
     std::thread::scope(|scope| {
-        for start in ["append \"", "hello node_"] {
+        for prefix in ["append \"", "hello node_"] {
             let mut connection = lab.open(1);
             scope.spawn(move || {
                 connection.stream.set_read_timeout(Some(2 * PATIENCE)).unwrap();
-                connection.send_bytes(start.as_bytes()).unwrap();
-                let mut answer = Vec::new();
-                let read = while_trickling(&connection.stream, Duration::from_millis(200), || {
-                    connection.reader.read_to_end(&mut answer)
+                connection.send_bytes(prefix.as_bytes()).unwrap();
+                let mut reply = Vec::new();
+                let result = while_trickling(&connection.stream, Duration::from_millis(200), || {
+                    connection.reader.read_to_end(&mut reply)
                 });
                 let is_open =
-                    read.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
-                assert!(!is_open, "never closed: {start}…");
-                assert!(answer.is_empty() || answer.starts_with(b"error "), "{}", String::from_utf8_lossy(&answer));
+                    result.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
+                assert!(!is_open, "never closed: {prefix}…");
+                assert!(reply.is_empty() || reply.starts_with(b"error "), "{}", String::from_utf8_lossy(&reply));
             });
         }
     });

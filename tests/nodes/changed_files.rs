@@ -8,8 +8,8 @@ use crate::common::{CALM, Lab, TempDir, copy_folder};
 use crate::disk::ends_with_error;
 
 #[track_caller]
-fn assert_exits(lab: &mut Lab, node: usize, how: &str) {
-    let (error, expected) = (ends_with_error(lab, node), format!("the file was {how} while the node was running"));
+fn assert_exits(lab: &mut Lab, node: usize, change: &str) {
+    let (error, expected) = (ends_with_error(lab, node), format!("the file was {change} while the node was running"));
     assert!(error.contains(&expected), "{error}");
     assert_eq!(lab.lines_with(node, &expected).len(), 1, "{}", lab.story());
 }
@@ -26,7 +26,7 @@ fn idle_node_exits_if_its_directory_is_deleted() {
 }
 
 #[test]
-fn moved_directory_can_be_moved_back() {
+fn node_recovers_after_its_directory_is_moved_back() {
     let mut lab = Lab::start(1);
     lab.append("kept");
     let (log, moved) = (lab.wait_for_equal_logs(), lab.data_dir(9));
@@ -38,7 +38,7 @@ fn moved_directory_can_be_moved_back() {
 }
 
 #[test]
-fn node_exits_if_a_backup_is_copied_over_it() {
+fn node_exits_if_backup_overwrites_its_files() {
     let (mut lab, backup) = (Lab::start(1), TempDir::new());
     lab.append("old");
     copy_folder(&lab.data_dir(1), backup.path());
@@ -54,7 +54,7 @@ fn set_link(link: &Path, target: &Path) {
 }
 
 #[test]
-fn inconclusive_check_only_postpones_snapshots() {
+fn inaccessible_directory_only_postpones_snapshots() {
     let mut lab = Lab::prepare(3, &[CALM[0], CALM[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
     let (link, target) = (lab.data_dir(1), TempDir::new());
     set_link(&link, target.path());

@@ -21,70 +21,73 @@ fn restore(lab: &mut Lab, backup: &TempDir) {
 
 /// The copy of node_3 is the newest. The two others elect a leader before it starts. Then the steps of
 /// client/docs/data.md, "Copies of a running cluster", bring everything back.
-fn copies_of_a_running_cluster(snapshot_log_bytes: &str) {
+fn check_restore_of_running_cluster(snapshot_log_bytes: &str) {
     let mut lab = Lab::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
     lab.wait_for_trust();
     let backup = TempDir::new();
-    let copy = |node: usize| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string()));
+    let back_up = |node: usize| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string()));
     lab.append("old");
     lab.wait_for_equal_logs();
-    (1..=2).for_each(copy);
+    (1..=2).for_each(back_up);
     (1..9).for_each(|number| _ = lab.append(&format!("new {number}")));
-    let newest = lab.append("new 9");
-    let all = lab.wait_for_equal_logs();
+    let last_entry = lab.append("new 9");
+    let full_log = lab.wait_for_equal_logs();
     lab.wait_until("node_3 notes what is committed", || {
-        let note = fs::read_to_string(lab.data_dir(3).join("committed")).ok()?;
-        note.starts_with(&format!("{newest} ")).then_some(())
+        let content = fs::read_to_string(lab.data_dir(3).join("committed")).ok()?;
+        content.starts_with(&format!("{last_entry} ")).then_some(())
     });
-    copy(3);
+    back_up(3);
 
     restore(&mut lab, &backup);
     (1..=2).for_each(|node| lab.start_node(node));
     lab.append("since the restore");
     let leader = lab.wait_for_leader();
     lab.start_node(3);
-    let complaint = format!("leader node_{leader} has a conflicting log");
-    lab.wait_for_lines(3, &complaint, 1);
+    let conflict_error = format!("leader node_{leader} has a conflicting log");
+    lab.wait_for_lines(3, &conflict_error, 1);
     let status = played::client(&[&lab.peers()], &["status"]);
-    let shown = played::text(&status.stdout);
-    assert!(shown.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "), "{shown}");
+    let stdout = played::text(&status.stdout);
+    assert!(
+        stdout.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "),
+        "{stdout}"
+    );
     lab.kill(3 - leader);
     let output = played::client(&[&lab.peers()], &["--timeout", "2", "append", "on one node"]);
     assert_eq!(output.status.code(), Some(1), "{}\n{}", played::text(&output.stdout), lab.story());
     assert_eq!(lab.lines_with(3, "has a conflicting log").len(), 1, "{}", lab.story());
-    assert_eq!(lab.status(3).map(|status| status.last), Some(newest), "it keeps its data");
+    assert_eq!(lab.status(3).map(|status| status.last), Some(last_entry), "it keeps its data");
 
     restore(&mut lab, &backup);
     [3, 1].into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_leader();
     lab.start_node(2);
     lab.append("since the restore");
-    let kept = lab.wait_for_equal_logs();
-    assert_eq!(kept[..all.len()], all, "{}", lab.story());
+    let restored_log = lab.wait_for_equal_logs();
+    assert_eq!(restored_log[..full_log.len()], full_log, "{}", lab.story());
     assert_eq!(lab.lines_with(2, "has a conflicting log"), Vec::<String>::new());
 }
 
 #[test]
-fn the_newest_copy_without_a_snapshot_is_kept() {
-    copies_of_a_running_cluster("4194304");
+fn newest_copy_is_restored_without_snapshot() {
+    check_restore_of_running_cluster("4194304");
 }
 
 #[test]
-fn the_newest_copy_with_a_snapshot_is_kept() {
-    copies_of_a_running_cluster("256");
+fn newest_copy_is_restored_with_snapshot() {
+    check_restore_of_running_cluster("256");
 }
 
 /// Follows the same steps if the older of the two started copies has a file `committed` that is newer than every log.
 #[test]
-fn newest_copy_wins_after_the_older_one_gives_up_its_entry() {
+fn newest_copy_wins_after_stale_committed_file_is_deleted() {
     let (mut lab, backup) = (Lab::start_with(3, &TIMERS), TempDir::new());
-    let copy = |node: usize| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string()));
+    let back_up = |node: usize| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string()));
     lab.wait_for_trust();
     append_everywhere(&lab, "old");
-    (1..=2).for_each(copy);
+    (1..=2).for_each(back_up);
     append_everywhere(&lab, "only in the newest copy");
-    let all = lab.wait_for_equal_logs();
-    copy(3);
+    let full_log = lab.wait_for_equal_logs();
+    back_up(3);
     append_everywhere(&lab, "in no copy");
     kill_all(&mut lab);
     fs::copy(lab.data_dir(1).join("committed"), backup.path().join("1/committed")).unwrap();
@@ -102,15 +105,15 @@ fn newest_copy_wins_after_the_older_one_gives_up_its_entry() {
     lab.wait_for_leader();
     lab.start_node(2);
     lab.append("since the restore");
-    assert_eq!(lab.wait_for_equal_logs()[..all.len()], all, "{}", lab.story());
+    assert_eq!(lab.wait_for_equal_logs()[..full_log.len()], full_log, "{}", lab.story());
 }
 
 /// The backup is copied over a directory with a newer snapshot. The node says what it removes, and its advice works.
 #[test]
-fn a_backup_over_newer_files_is_not_removed_silently() {
+fn node_reports_removing_files_of_older_backup() {
     let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
     lab.append("good");
-    let (good, backup) = (lab.wait_for_equal_logs(), TempDir::new());
+    let (backed_up_log, backup) = (lab.wait_for_equal_logs(), TempDir::new());
     lab.kill(1);
     copy_folder(&lab.data_dir(1), backup.path());
     lab.start_node(1);
@@ -125,26 +128,26 @@ fn a_backup_over_newer_files_is_not_removed_silently() {
     fs::remove_dir_all(lab.data_dir(1)).expect("a directory");
     copy_folder(backup.path(), &lab.data_dir(1));
     lab.start_node(1);
-    assert_eq!(lab.wait_for_equal_logs(), good);
+    assert_eq!(lab.wait_for_equal_logs(), backed_up_log);
 }
 
 /// A second process runs with a copy of the directory. Nothing that it says differs, but the two replace each other's
 /// connections.
 #[test]
-fn two_processes_with_copies_of_one_directory_are_named() {
+fn leader_reports_two_processes_with_copied_directory() {
     let lab = Lab::start_with(3, &TIMERS);
     lab.wait_for_trust();
     let leader = lab.wait_for_leader();
-    let twin = leader % 3 + 1;
+    let follower = leader % 3 + 1;
     let copy = TempDir::new();
-    copy_folder(&lab.data_dir(twin), &copy.path().join("data"));
-    let mut command = lab.command(twin);
+    copy_folder(&lab.data_dir(follower), &copy.path().join("data"));
+    let mut command = lab.command(follower);
     command.env("DATA_DIR", copy.path().join("data")).env("LISTEN", format!("127.0.0.1:{}", free_port()));
     let mut process = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
-    let name = format!("two processes run as node_{twin} with copies of one data directory");
-    lab.wait_for_lines(leader, &name, 1);
-    let said = lab.lines_with(leader, &name);
+    let expected = format!("two processes run as node_{follower} with copies of one data directory");
+    lab.wait_for_lines(leader, &expected, 1);
+    let lines = lab.lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
-    assert_eq!(said[0].matches(" at 127.0.0.1:").count(), 2, "both addresses: {}", said[0]);
+    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "both addresses: {}", lines[0]);
     lab.append("the rest goes on");
 }

@@ -14,7 +14,7 @@ use raft_lab::event::{Event, Fact};
 use raft_lab::wire::client::NodeStatus;
 
 /// Nothing may disturb the leader here.
-const PATIENT: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "2000-4000"), ("HEARTBEAT_INTERVAL_MS", "100")];
+const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "2000-4000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 fn status(lab: &Lab, node: usize) -> NodeStatus {
     lab.status(node).unwrap_or_else(|| lab.fail(&format!("node {node} tells no status")))
@@ -27,7 +27,7 @@ fn statuses(lab: &Lab) -> Vec<NodeStatus> {
 /// Requests collect while a sync runs. Without a minimum time for it, a fast disk on a busy machine gets small batches.
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
-fn many_clients_share_their_syncs() {
+fn concurrent_appends_share_syncs_and_messages() {
     use crate::common::{PATIENCE, appender::Appender};
     use std::time::Instant;
 
@@ -39,21 +39,22 @@ fn many_clients_share_their_syncs() {
     let before = statuses(lab);
 
     let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();
-    let ended: Vec<Result<(), String>> = thread::scope(|scope| {
-        let client = |number: usize| {
+    let results: Vec<Result<(), String>> = thread::scope(|scope| {
+        let spawn_client = |number: usize| {
             let nodes = nodes.clone();
             scope.spawn(move || {
                 let mut client = Appender::new(nodes, leader - 1);
                 // One at a time: a batch holds only requests of different clients in the same moment.
-                (0..APPENDS)
-                    .try_for_each(|at| client.append(&format!("{number}:{at}"), Instant::now() + PATIENCE).map(drop))
+                (0..APPENDS).try_for_each(|sequence| {
+                    client.append(&format!("{number}:{sequence}"), Instant::now() + PATIENCE).map(drop)
+                })
             })
         };
-        let clients: Vec<_> = (0..CLIENTS).map(client).collect();
+        let clients: Vec<_> = (0..CLIENTS).map(spawn_client).collect();
         clients.into_iter().map(|client| client.join().unwrap_or_else(|_| Err("panicked".to_string()))).collect()
     });
-    if let Some(why) = ended.into_iter().find_map(Result::err) {
-        lab.fail(&why);
+    if let Some(error) = results.into_iter().find_map(Result::err) {
+        lab.fail(&error);
     }
     assert_eq!(lab.wait_for_equal_logs().len(), CLIENTS * APPENDS + 1);
 
@@ -69,8 +70,8 @@ fn many_clients_share_their_syncs() {
         println!("  {sent} messages, {bytes} bytes: {:.1} an entry", bytes as f64 / entries as f64);
         assert!(sent < entries, "{sent} messages for {entries} entries\n{}", lab.story());
         // An entry crosses the wire once to each peer: some 47 bytes with its session, id and word.
-        let once = if after.node.0 == leader as u64 { 2 * 64 * entries } else { 0 };
-        assert!(bytes <= once + 160 * sent, "{bytes} bytes in {sent} messages\n{}", lab.story());
+        let entry_bytes = if after.node.0 == leader as u64 { 2 * 64 * entries } else { 0 };
+        assert!(bytes <= entry_bytes + 160 * sent, "{bytes} bytes in {sent} messages\n{}", lab.story());
     }
     lab.judge();
 }
@@ -78,39 +79,39 @@ fn many_clients_share_their_syncs() {
 /// Each snapshot is written whole. The next one is due when the log is twice as long as the last one, so all snapshots
 /// together have one and a half times the bytes of the last one.
 #[test]
-fn snapshots_cost_one_and_a_half_times_the_log() {
-    let lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), PATIENT[0], PATIENT[1]]);
+fn snapshot_write_amplification_is_bounded() {
+    let lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     lab.wait_for_leader();
     for number in 0..300 {
         lab.append(&format!("{number} {}", "x".repeat(1000)));
     }
-    let made = |lab: &Lab| -> Vec<u64> {
+    let snapshot_sizes = |lab: &Lab| -> Vec<u64> {
         let events = lab.events(1).into_iter();
         let bytes = events.map(|event| if let Fact::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
     };
-    let made = lab.wait_until("snapshots", || Some(made(&lab)).filter(|made| made.len() >= 3));
-    let (all, last) = (made.iter().sum::<u64>(), made[made.len() - 1]);
-    println!("snapshots of {made:?} bytes: {:.2} times the last one", all as f64 / last as f64);
-    assert!(all * 7 <= last * 12, "{made:?}");
+    let sizes = lab.wait_until("snapshots", || Some(snapshot_sizes(&lab)).filter(|sizes| sizes.len() >= 3));
+    let (total, last) = (sizes.iter().sum::<u64>(), sizes[sizes.len() - 1]);
+    println!("snapshots of {sizes:?} bytes: {:.2} times the last one", total as f64 / last as f64);
+    assert!(total * 7 <= last * 12, "{sizes:?}");
     lab.judge();
 }
 
 /// The opening of a log file names five disks, and is longer than the lowest limit alone.
 #[test]
-fn with_the_lowest_limit_in_a_cluster_of_five_not_every_entry_makes_a_snapshot() {
+fn minimum_log_limit_does_not_snapshot_every_entry() {
     const STRINGS: usize = 24;
-    let lab = Lab::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), PATIENT[0], PATIENT[1]]);
+    let lab = Lab::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = lab.wait_for_leader();
     (0..STRINGS).for_each(|number| _ = lab.append(&number.to_string()));
     lab.wait_for_equal_logs();
-    let made = lab.lines_with(leader, "SNAPSHOT   made through").len();
-    assert!(0 < made && made <= STRINGS / 3, "{made} snapshots: {}", lab.story());
+    let snapshots = lab.lines_with(leader, "SNAPSHOT   made through").len();
+    assert!(0 < snapshots && snapshots <= STRINGS / 3, "{snapshots} snapshots: {}", lab.story());
 }
 
 /// The most that a node uses, in KiB: memory, and disk.
 #[cfg(target_os = "linux")]
-fn used(lab: &Lab) -> (u64, u64) {
+fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
     // Blocks of 512 bytes, as `du` counts: the log file's length is set ahead of its content. A file may be deleted
     // while its directory is read.
     let disk = |node| {
@@ -125,11 +126,11 @@ fn used(lab: &Lab) -> (u64, u64) {
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
-fn three_hundred_thousand_puts_on_a_hundred_keys() {
+fn overwriting_keys_uses_bounded_memory_and_disk() {
     const BATCH: usize = 500;
-    let lab = Lab::start_with(3, &PATIENT);
+    let lab = Lab::start_with(3, &STABLE_TIMERS);
     let mut connection = lab.connect(lab.wait_for_leader()).unwrap_or_else(|error| panic!("{error}"));
-    let mut looks = Vec::new();
+    let mut samples = Vec::new();
     for round in 1..=600 {
         let put = |number| format!("put \"key {}\" \"{number:0>100}\"\n", number % 100);
         let lines: String = (round * BATCH..(round + 1) * BATCH).map(put).collect();
@@ -139,16 +140,16 @@ fn three_hundred_thousand_puts_on_a_hundred_keys() {
         for node in (1..=3).filter(|_| round % 20 == 0) {
             lab.wait_until("its lines", || lab.last_line(node).contains(" HEARTBEAT ").then_some(()));
         }
-        looks.extend((round % 60 == 0).then(|| used(&lab)));
+        samples.extend((round % 60 == 0).then(|| max_memory_and_disk(&lab)));
     }
-    println!("KiB of memory and of disk, at each tenth: {looks:?}");
-    let memory = |looks: &[(u64, u64)]| looks.iter().map(|(memory, _)| *memory).max();
-    assert!(memory(&looks[5..]) < memory(&looks[..5]).map(|most| 2 * most), "{looks:?}");
+    println!("KiB of memory and of disk, at each tenth: {samples:?}");
+    let memory = |samples: &[(u64, u64)]| samples.iter().map(|(memory, _)| *memory).max();
+    assert!(memory(&samples[5..]) < memory(&samples[..5]).map(|peak| 2 * peak), "{samples:?}");
     // Steady growth would at most double the peak, so it needs its own check.
-    let strings = (60 * BATCH * 100 / 1024) as u64;
-    let flat = looks.windows(2).filter(|pair| pair[1].0 < pair[0].0 + strings / 3).count();
-    assert!(flat >= 3, "{looks:?}");
-    assert!(looks.iter().all(|(_, disk)| *disk < 16 * 1024), "{looks:?}");
+    let kib_per_interval = (60 * BATCH * 100 / 1024) as u64;
+    let flat_intervals = samples.windows(2).filter(|pair| pair[1].0 < pair[0].0 + kib_per_interval / 3).count();
+    assert!(flat_intervals >= 3, "{samples:?}");
+    assert!(samples.iter().all(|(_, disk)| *disk < 16 * 1024), "{samples:?}");
 }
 
 /// The strings are in memory once: a snapshot is written from a copy of the state machine, which shares them. One of
@@ -157,9 +158,9 @@ fn three_hundred_thousand_puts_on_a_hundred_keys() {
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
-fn long_strings_take_their_memory_once_and_few_snapshots() {
+fn long_strings_are_not_duplicated_in_memory() {
     const STRINGS: usize = 16_000;
-    let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), PATIENT[0], PATIENT[1]]);
+    let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let mut connection = lab.open(lab.wait_for_leader());
     let text = "x".repeat(6_000);
     for _ in 0..STRINGS / 50 {
@@ -167,33 +168,33 @@ fn long_strings_take_their_memory_once_and_few_snapshots() {
         (0..50).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
     }
     let bytes = (STRINGS * text.len()) as u64;
-    let takes_at_most = |lab: &Lab, beside: u64| {
-        let most = proc_figure(lab, 1, "VmHWM");
-        println!("{} KiB of strings, at most {most} KiB resident", bytes / 1024);
-        assert!(most * 10 <= bytes / 1024 * 13 + 80 * 1024 + beside * 10, "{}", lab.story());
+    let assert_peak_memory = |lab: &Lab, extra_kib: u64| {
+        let peak = proc_figure(lab, 1, "VmHWM");
+        println!("{} KiB of strings, at most {peak} KiB resident", bytes / 1024);
+        assert!(peak * 10 <= bytes / 1024 * 13 + 80 * 1024 + extra_kib * 10, "{}", lab.story());
     };
-    takes_at_most(&lab, 0);
+    assert_peak_memory(&lab, 0);
     let files = |lab: &Lab| {
         let names = fs::read_dir(lab.data_dir(1)).unwrap_or_else(|error| panic!("{error}"));
         names.filter_map(|file| file.ok()?.file_name().into_string().ok()).collect::<BTreeSet<_>>()
     };
     let before = files(&lab);
-    let snapshot = lab.status(1).map_or(0, |status| status.snapshot_bytes);
-    assert!((1..bytes / 2).contains(&snapshot) && before.contains("wal.3"), "{before:?}\n{}", lab.story());
+    let snapshot_bytes = lab.status(1).map_or(0, |status| status.snapshot_bytes);
+    assert!((1..bytes / 2).contains(&snapshot_bytes) && before.contains("wal.3"), "{before:?}\n{}", lab.story());
     lab.kill(1);
     lab.start_node(1);
     lab.wait_for_leader();
     assert_eq!(lab.wait_for_equal_logs().len(), STRINGS);
     // The longer of its two log files has twice the bytes of the snapshot.
-    takes_at_most(&lab, 2 * snapshot / 1024);
+    assert_peak_memory(&lab, 2 * snapshot_bytes / 1024);
     assert_eq!(files(&lab), before);
     lab.judge();
 }
 
 #[test]
-fn an_idle_cluster_sends_a_message_and_its_answer_for_each_heartbeat() {
+fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
-    let lab = Lab::start_with(3, &PATIENT);
+    let lab = Lab::start_with(3, &STABLE_TIMERS);
     lab.append("only");
     // A cluster with an election in between is not idle. There should be none, but a busy machine may hold a process up
     // for seconds.
@@ -201,18 +202,20 @@ fn an_idle_cluster_sends_a_message_and_its_answer_for_each_heartbeat() {
         let leader = lab.wait_for_leader();
         lab.wait_for_equal_logs();
         let elections = lab.leaders().len();
-        let sent = |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. });
-        let received = |event: &Event| matches!(event.fact, Fact::HeartbeatReceived { .. });
-        let shown = |lab: &Lab, node| lab.count(node, if node == leader { sent } else { received });
+        let is_sent = |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. });
+        let is_received = |event: &Event| matches!(event.fact, Fact::HeartbeatReceived { .. });
+        let logged_heartbeats = |lab: &Lab, node| lab.count(node, if node == leader { is_sent } else { is_received });
 
         // A node counts first and logs after that. So the lines before the first status and after the last one limit
         // the number of messages between them, except for the one under way.
-        let before: Vec<usize> = (1..=3).map(|node| shown(&lab, node)).collect();
+        let before: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&lab, node)).collect();
         let first = statuses(&lab);
-        lab.wait_until("heartbeats", || (shown(&lab, leader) >= before[leader - 1] + HEARTBEATS).then_some(()));
+        lab.wait_until("heartbeats", || {
+            (logged_heartbeats(&lab, leader) >= before[leader - 1] + HEARTBEATS).then_some(())
+        });
         let last = statuses(&lab);
         thread::sleep(Duration::from_millis(20));
-        let after: Vec<usize> = (1..=3).map(|node| shown(&lab, node)).collect();
+        let after: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&lab, node)).collect();
         if lab.leaders().len() != elections {
             continue;
         }
@@ -230,9 +233,9 @@ fn an_idle_cluster_sends_a_message_and_its_answer_for_each_heartbeat() {
 }
 
 #[test]
-fn a_peer_that_comes_again_and_again_costs_little() {
+fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
     const ROUNDS: u64 = 8;
-    let mut lab = Lab::start_with(3, &PATIENT);
+    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
     let leader = lab.wait_for_leader();
     lab.append("only");
     lab.wait_for_equal_logs();
@@ -248,9 +251,14 @@ fn a_peer_that_comes_again_and_again_costs_little() {
     // Each time at most one extra heartbeat, and the messages that find the end of its log. The passing time costs the
     // usual heartbeats to both peers.
     let after = status(&lab, leader);
-    let shown = lab.count(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
-    println!("{} messages, {shown} heartbeats, {ROUNDS} reconnects", after.sent);
-    assert!(after.sent <= 2 * (shown + 1) + 6 * ROUNDS + 20, "{} for {shown}\n{}", after.sent, lab.story());
+    let logged_heartbeats = lab.count(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
+    println!("{} messages, {logged_heartbeats} heartbeats, {ROUNDS} reconnects", after.sent);
+    assert!(
+        after.sent <= 2 * (logged_heartbeats + 1) + 6 * ROUNDS + 20,
+        "{} for {logged_heartbeats}\n{}",
+        after.sent,
+        lab.story()
+    );
     assert_eq!((after.syncs, after.term), (syncs, 1), "it wrote for it\n{}", lab.story());
     assert_eq!(lab.leader(), Some(leader));
     lab.judge();

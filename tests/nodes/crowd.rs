@@ -17,92 +17,94 @@ use crate::lab_client::{SET_5, answer};
 /// The tests play node 3.
 const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 /// A node alone, with calm timers.
-const ALONE: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
+const SINGLE_NODE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
 
-fn ask(connection: &mut Connection, line: &str) -> String {
+fn send_request(connection: &mut Connection, line: &str) -> String {
     connection.send(line).and_then(|()| connection.line()).unwrap_or_else(|error| format!("{line}: {error}"))
 }
 
 #[test]
 #[ignore = "needs prlimit"]
-fn a_thousand_long_lines_without_an_end() {
-    let mut lab = Lab::prepare(1, &ALONE);
-    start_with_files(&mut lab, 1, "hard");
+fn unfinished_long_lines_use_bounded_memory() {
+    let mut lab = Lab::prepare(1, &SINGLE_NODE_TIMERS);
+    start_with_file_limit(&mut lab, 1, "hard");
     lab.wait_for_leader();
     let before = proc_figure(&lab, 1, "VmRSS");
-    let wanted = 1000;
-    require_open_files(wanted);
-    let piece = format!("append \"{}", "x".repeat(500_000));
-    let mut held = Vec::new();
-    for _ in 0..wanted {
+    let count = 1000;
+    require_open_files(count);
+    let partial_line = format!("append \"{}", "x".repeat(500_000));
+    let mut connections = Vec::new();
+    for _ in 0..count {
         let mut connection = lab.open(1);
         // Without memory for it, the node does not take it all.
         let _ = connection.stream.set_write_timeout(Some(Duration::from_millis(50)));
-        let _ = connection.send_bytes(piece.as_bytes());
-        held.push(connection);
-        if held.len() % 100 == 0 {
-            let cost = proc_figure(&lab, 1, "VmRSS").saturating_sub(before);
-            assert!(cost < 100 * 1024, "{} lines cost {cost} KiB", held.len());
+        let _ = connection.send_bytes(partial_line.as_bytes());
+        connections.push(connection);
+        if connections.len() % 100 == 0 {
+            let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(before);
+            assert!(growth_kib < 100 * 1024, "{} lines cost {growth_kib} KiB", connections.len());
         }
     }
-    println!("{wanted} unfinished lines: {} KiB more resident", proc_figure(&lab, 1, "VmRSS").saturating_sub(before));
-    assert!(ask(&mut lab.open(1), "append \"short\"").starts_with("ok "), "short lines have room");
-    drop(held);
-    let long = format!("append \"{}\"", "y".repeat(60_000));
-    lab.wait_until("room for a long line", || ask(&mut lab.open(1), &long).starts_with("ok ").then_some(()));
+    println!("{count} unfinished lines: {} KiB more resident", proc_figure(&lab, 1, "VmRSS").saturating_sub(before));
+    assert!(send_request(&mut lab.open(1), "append \"short\"").starts_with("ok "), "short lines have room");
+    drop(connections);
+    let long_request = format!("append \"{}\"", "y".repeat(60_000));
+    lab.wait_until("room for a long line", || {
+        send_request(&mut lab.open(1), &long_request).starts_with("ok ").then_some(())
+    });
     lab.judge();
 }
 
 /// With 200 files there are some 90 places.
-const FEW_FILES: &str = "200";
+const LOW_FILE_LIMIT: &str = "200";
 
 #[test]
 #[ignore = "needs prlimit"]
-fn idle_clients_make_room_and_busy_ones_do_not() {
+fn full_node_evicts_idle_clients_but_not_active_ones() {
     require_open_files(550);
     let mut lab = Lab::prepare(3, &PATIENT);
-    start_with_files(&mut lab, 1, FEW_FILES);
+    start_with_file_limit(&mut lab, 1, LOW_FILE_LIMIT);
     lab.wait_until("node 1 answers", || lab.status(1));
     // Three times as many clients as places: each one is served, and the first ones have lost their places.
     let mut clients: Vec<Connection> = Vec::new();
     for number in 0..300 {
         let mut client = lab.open(1);
-        let answer = ask(&mut client, "status");
-        assert!(answer.starts_with("status node="), "client {number}: {answer}");
+        let response = send_request(&mut client, "status");
+        assert!(response.starts_with("status node="), "client {number}: {response}");
         clients.push(client);
     }
     assert_eq!(clients[0].line().ok().as_deref(), Some(""), "the longest idle one was closed");
-    assert!(ask(&mut clients[299], "status").starts_with("status node="));
+    assert!(send_request(&mut clients[299], "status").starts_with("status node="));
     assert!(lab.lines_with(1, "refused ").is_empty(), "{}", lab.story());
     // A client in the middle of a line keeps its place. The test cannot see when a node has read half a line, nor when
     // it has noticed that a client left: it goes on until a client finds no place.
-    let mut half: Vec<Connection> = Vec::new();
+    let mut mid_line_clients: Vec<Connection> = Vec::new();
     let (output, refusal) = loop {
         for _ in 0..10 {
             let mut client = lab.open(1);
             let _ = client.send_bytes(b"append \"");
-            half.push(client);
+            mid_line_clients.push(client);
         }
         // A connection is idle until the node has read from it, so a probe that follows at once may always evict one.
-        thread::sleep(Duration::from_millis(half.len() as u64));
-        let answer = ask(&mut lab.open(1), "status");
-        if answer.starts_with("error ") {
+        thread::sleep(Duration::from_millis(mid_line_clients.len() as u64));
+        let response = send_request(&mut lab.open(1), "status");
+        if response.starts_with("error ") {
             let output = played::client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
             if String::from_utf8_lossy(&output.stderr).contains("too many clients") {
-                break (output, answer);
+                break (output, response);
             }
         }
-        assert!(half.len() < 250, "{answer}");
+        assert!(mid_line_clients.len() < 250, "{response}");
     };
     // The client names the fix, the port says the same, and the log has few lines for all refusals.
     played::gave_up(&output, &["too many clients are connected"]);
     assert!(refusal.starts_with("error too-many-connections "), "{refusal}");
-    println!("{} half lines with {FEW_FILES} files; then: {refusal}", half.len());
+    println!("{} half lines with {LOW_FILE_LIMIT} files; then: {refusal}", mid_line_clients.len());
     lab.wait_for_lines(1, "connections: too many active client connections", 1);
     // A peer still finds its place.
     let mut peer = lab.open(1);
-    assert!(ask(&mut peer, HELLO).starts_with("hello node_1 of 3 disk="));
-    drop((half, clients));
+    assert!(send_request(&mut peer, HELLO).starts_with("hello node_1 of 3 disk="));
+    drop((mid_line_clients, clients));
     lab.wait_until("a free place", || lab.status(1));
     lab.judge();
 }
@@ -110,100 +112,100 @@ fn idle_clients_make_room_and_busy_ones_do_not() {
 /// Python sends a call again if the connection closes without an answer: the string would be there twice.
 #[test]
 #[ignore = "needs prlimit"]
-fn a_call_under_way_keeps_its_place_in_a_crowd() {
+fn pending_xml_rpc_call_is_not_evicted() {
     require_open_files(300);
     let mut lab = Lab::prepare(3, &PATIENT);
-    (1..=3).for_each(|node| start_with_files(&mut lab, node, FEW_FILES));
+    (1..=3).for_each(|node| start_with_file_limit(&mut lab, node, LOW_FILE_LIMIT));
     lab.elect();
     let leader = lab.wait_for_leader();
     let others: Vec<usize> = (1..=3).filter(|node| *node != leader).collect();
     others.iter().for_each(|node| lab.pause(*node));
-    let mut python = lab.open(leader);
-    assert!(python.send_bytes(SET_5.as_bytes()).is_ok());
+    let mut rpc_client = lab.open(leader);
+    assert!(rpc_client.send_bytes(SET_5.as_bytes()).is_ok());
     lab.wait_for_lines(leader, "APPEND     2@1 \"SET 5\" from client", 1);
-    let _crowd: Vec<Connection> = (0..300)
+    let _idle_clients: Vec<Connection> = (0..300)
         .map(|_| {
             let mut client = lab.open(leader);
-            assert!(ask(&mut client, "status").starts_with("status node="));
+            assert!(send_request(&mut client, "status").starts_with("status node="));
             client
         })
         .collect();
     lab.resume_all(&others);
     // It is 0 if the leader has lost its followers meanwhile.
-    let answer = answer(&mut python);
-    assert!(["200 1", "200 0"].contains(&answer.as_str()), "{answer}");
+    let response = answer(&mut rpc_client);
+    assert!(["200 1", "200 0"].contains(&response.as_str()), "{response}");
 }
 
 /// Many clients read the list in a loop. It prints what that costs:
 /// `READERS=400 STRINGS=65000 cargo test --profile long --test nodes crowd::readers -- --ignored --nocapture`
 #[test]
 #[ignore = "long, needs prlimit"]
-fn readers_of_a_long_list_make_no_node_late_or_large() {
-    let number = |name, default| std::env::var(name).ok().and_then(|given| given.parse().ok()).unwrap_or(default);
-    let (readers, strings) = (number("READERS", 400), number("STRINGS", 63_000));
+fn many_list_readers_keep_leader_responsive_and_small() {
+    let env_number = |name, default| std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default);
+    let (readers, strings) = (env_number("READERS", 400), env_number("STRINGS", 63_000));
     require_open_files(readers);
     let lab = Lab::start_with(3, &PATIENT);
     let leader = lab.wait_for_leader();
     let line = format!("append-to \"log\"{}", format!(" \"{}\"", "x".repeat(84)).repeat(700));
     let mut writer = lab.open(leader);
     for _ in 0..strings / 700 {
-        let answer = ask(&mut writer, &line);
-        assert!(answer.starts_with("ok "), "{answer}");
+        let response = send_request(&mut writer, &line);
+        assert!(response.starts_with("ok "), "{response}");
     }
-    let terms = lab.leaders();
-    let (end, pages, refused) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
-    let (mut waits, mut largest) = (Vec::new(), 0);
+    let leaders_before = lab.leaders();
+    let (stop, pages, refused) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
+    let (mut latencies, mut peak_kib) = (Vec::new(), 0);
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for reader in 0..readers {
-            let (lab, end, pages, refused) = (&lab, &end, &pages, &refused);
+            let (lab, stop, pages, refused) = (&lab, &stop, &pages, &refused);
             let read = move || {
-                let question = ["get \"log\" local", "get \"log\"", "log"][reader % 3];
+                let request = ["get \"log\" local", "get \"log\"", "log"][reader % 3];
                 let mut connection = lab.connect(leader).ok()?;
                 let mut from = 1;
-                while !end.load(Ordering::Relaxed) {
-                    let (word, place) = question.split_at(question.find(" local").unwrap_or(question.len()));
-                    connection.send(&format!("{word} from={from}{place}")).ok()?;
-                    let mut last = String::new();
-                    while !last.starts_with("end") && !last.starts_with("error ") {
-                        last.clear();
-                        connection.reader.read_line(&mut last).ok().filter(|count| *count > 0)?;
+                while !stop.load(Ordering::Relaxed) {
+                    let (base, suffix) = request.split_at(request.find(" local").unwrap_or(request.len()));
+                    connection.send(&format!("{base} from={from}{suffix}")).ok()?;
+                    let mut line = String::new();
+                    while !line.starts_with("end") && !line.starts_with("error ") {
+                        line.clear();
+                        connection.reader.read_line(&mut line).ok().filter(|count| *count > 0)?;
                     }
-                    let count = if last.starts_with("end") { pages } else { refused };
+                    let count = if line.starts_with("end") { pages } else { refused };
                     count.fetch_add(1, Ordering::Relaxed);
                     let next =
-                        last.split_once("next=").and_then(|(_, rest)| rest.split_whitespace().next()?.parse().ok());
+                        line.split_once("next=").and_then(|(_, rest)| rest.split_whitespace().next()?.parse().ok());
                     from = next.filter(|next| *next < strings as u64).unwrap_or(1);
                 }
                 Some(())
             };
             threads.push(thread::Builder::new().stack_size(128 * 1024).spawn_scoped(scope, read).unwrap());
         }
-        let began = Instant::now();
-        let mut questioner = lab.open(leader);
-        while began.elapsed() < Duration::from_secs(6) {
-            let asked = Instant::now();
-            let answer = ask(&mut questioner, "status");
-            assert!(answer.starts_with("status node="), "{answer}");
-            waits.push(asked.elapsed());
-            largest = proc_figure(&lab, leader, "VmRSS").max(largest);
+        let started_at = Instant::now();
+        let mut status_client = lab.open(leader);
+        while started_at.elapsed() < Duration::from_secs(6) {
+            let sent_at = Instant::now();
+            let response = send_request(&mut status_client, "status");
+            assert!(response.starts_with("status node="), "{response}");
+            latencies.push(sent_at.elapsed());
+            peak_kib = proc_figure(&lab, leader, "VmRSS").max(peak_kib);
             thread::sleep(Duration::from_millis(20));
         }
-        end.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         let disconnected = threads.into_iter().map(|thread| thread.join().unwrap()).filter(Option::is_none).count();
         assert_eq!(disconnected, 0, "readers lost their connections");
     });
-    waits.sort();
-    let (median, longest) = (waits[waits.len() / 2], waits[waits.len() - 1]);
+    latencies.sort();
+    let (median, slowest) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
     let (pages, refused) = (pages.load(Ordering::Relaxed), refused.load(Ordering::Relaxed));
     println!(
-        "{readers} readers of {strings} strings, {pages} pages in 6 s and {refused} refused: status after {median:?} at the median, {longest:?} at \
-         the most, of {} questions; the leader {largest} KiB resident",
-        waits.len()
+        "{readers} readers of {strings} strings, {pages} pages in 6 s and {refused} refused: status after {median:?} at the median, {slowest:?} at \
+         the most, of {} questions; the leader {peak_kib} KiB resident",
+        latencies.len()
     );
     assert!(pages > readers, "only {pages} pages");
-    assert_eq!(lab.leaders(), terms, "no election\n{}", lab.story());
-    assert!(largest < 150 * 1024, "{largest} KiB");
+    assert_eq!(lab.leaders(), leaders_before, "no election\n{}", lab.story());
+    assert!(peak_kib < 150 * 1024, "{peak_kib} KiB");
     // The limit is generous, because other tests run at the same time.
     assert!(median < Duration::from_secs(1), "{median:?}");
     lab.judge();
@@ -229,76 +231,76 @@ fn require_open_files(connections: usize) {
 }
 
 /// Starts a node with this limit on open files: a number, or `hard`.
-fn start_with_files(lab: &mut Lab, node: usize, files: &str) {
-    let files = if files == "hard" { "$(ulimit -Hn)" } else { files };
-    let command = limited(&lab.command(node), &format!("ulimit -n {files}"));
+fn start_with_file_limit(lab: &mut Lab, node: usize, limit: &str) {
+    let limit = if limit == "hard" { "$(ulimit -Hn)" } else { limit };
+    let command = limited(&lab.command(node), &format!("ulimit -n {limit}"));
     lab.start_as(node, command);
 }
 
 #[test]
 #[ignore = "needs prlimit"]
-fn a_node_that_may_start_no_more_threads_says_so() {
+fn node_reports_reaching_thread_limit() {
     // The limit does not apply to root, so root runs the node as another user.
-    const NOT_ROOT: u32 = 61_234;
-    let user = Command::new("true").uid(NOT_ROOT).status().is_ok().then_some(NOT_ROOT);
+    const UNPRIVILEGED_UID: u32 = 61_234;
+    let user = Command::new("true").uid(UNPRIVILEGED_UID).status().is_ok().then_some(UNPRIVILEGED_UID);
     let as_user = |mut command: Command| {
         if let Some(user) = user {
             command.uid(user);
         }
         command
     };
-    let mut lab = Lab::prepare(3, &ALONE);
-    let (command, data) = (lab.command(1), lab.data_dir(1));
+    let mut lab = Lab::prepare(3, &SINGLE_NODE_TIMERS);
+    let (command, data_dir) = (lab.command(1), lab.data_dir(1));
     // That user may not reach the directory of the build.
-    let program = data.with_file_name("node");
+    let program = data_dir.with_file_name("node");
     copy_program("node", &program);
-    fs::create_dir_all(&data).and_then(|()| chown(&data, user, None)).unwrap();
-    let limited = as_user(started_by(&program.display().to_string(), &[], &command));
-    lab.start_as(1, limited);
+    fs::create_dir_all(&data_dir).and_then(|()| chown(&data_dir, user, None)).unwrap();
+    let node_command = as_user(started_by(&program.display().to_string(), &[], &command));
+    lab.start_as(1, node_command);
     (2..=3).for_each(|node| lab.start_node(node));
     lab.wait_for_lines(1, " connected: ", 2);
     let pid = lab.pid(1).to_string();
-    let limit = as_user(Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
-    assert!(limit.is_ok_and(|status| status.success()));
+    let prlimit_status = as_user(Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
+    assert!(prlimit_status.is_ok_and(|status| status.success()));
     lab.kill(2);
     lab.start_node(2);
     lab.wait_for_lines(1, "node_2 offline: cannot start a thread: ", 1);
-    let answer = ask(&mut lab.open(1), "status");
-    assert!(answer.starts_with("error too-many-connections cannot start a thread: "), "{answer}");
+    let response = send_request(&mut lab.open(1), "status");
+    assert!(response.starts_with("error too-many-connections cannot start a thread: "), "{response}");
 }
 
-fn idle_connections(wanted: usize) {
+fn check_idle_connections(connections: usize) {
     let mut lab = Lab::prepare(1, &[("ELECTION_TIMEOUT_MS", "2000-3000"), ("HEARTBEAT_INTERVAL_MS", "200")]);
-    start_with_files(&mut lab, 1, "hard");
+    start_with_file_limit(&mut lab, 1, "hard");
     lab.wait_for_leader();
     lab.append("before");
-    require_open_files(wanted);
+    require_open_files(connections);
     let (memory, threads) = (proc_figure(&lab, 1, "VmRSS"), proc_figure(&lab, 1, "Threads"));
-    let threads_held = |count: usize| {
+    let wait_for_threads = |count: usize| {
         lab.wait_until("a thread for each", || {
-            let now = proc_figure(&lab, 1, "Threads");
+            let current = proc_figure(&lab, 1, "Threads");
             // The first count may include threads of the test's own earlier questions.
-            (now + 8 >= threads + count as u64).then_some(now.saturating_sub(threads))
+            (current + 8 >= threads + count as u64).then_some(current.saturating_sub(threads))
         })
     };
-    let (mut idle, mut held): (Vec<TcpStream>, u64) = (Vec::new(), 0);
-    for number in 0..wanted {
+    let (mut idle, mut extra_threads): (Vec<TcpStream>, u64) = (Vec::new(), 0);
+    for number in 0..connections {
         match TcpStream::connect_timeout(&lab.address(1), PATIENCE) {
             Ok(stream) => idle.push(stream),
             Err(error) => lab.fail(&format!("connection {number}: {error}")),
         }
         // Without a pause they would come faster than it accepts, and wait a second each for the kernel's next attempt.
         if idle.len() % 50 == 0 {
-            held = threads_held(idle.len());
+            extra_threads = wait_for_threads(idle.len());
         }
     }
-    let cost = proc_figure(&lab, 1, "VmRSS").saturating_sub(memory);
+    let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(memory);
     println!(
-        "{} idle connections: {held} more threads, {cost} KiB more resident ({:.1} KiB each), {memory} KiB before",
+        "{} idle connections: {extra_threads} more threads, {growth_kib} KiB more resident ({:.1} KiB each), {memory} KiB before",
         idle.len(),
-        cost as f64 / idle.len() as f64
+        growth_kib as f64 / idle.len() as f64
     );
-    assert!(cost <= 32 * idle.len() as u64, "{cost} KiB");
+    assert!(growth_kib <= 32 * idle.len() as u64, "{growth_kib} KiB");
     // The node works beside them, and keeps all of them.
     lab.append("beside");
     for stream in &mut idle {
@@ -308,15 +310,16 @@ fn idle_connections(wanted: usize) {
     }
     // They leave, and their cost with them.
     drop(idle);
-    let (left_at, mut left) = (Instant::now(), held);
+    let (closed_at, mut remaining) = (Instant::now(), extra_threads);
     // The C library frees one thread's stack at a time. On a busy machine each waits for its turn, so that slow is no
     // fault; stuck is one.
-    while left > 8 {
-        let most = left.saturating_sub(100).max(8);
-        let ended = || Some(proc_figure(&lab, 1, "Threads").saturating_sub(threads)).filter(|now| *now <= most);
-        left = lab.wait_until(&format!("{most} of {left} threads left"), ended);
+    while remaining > 8 {
+        let target = remaining.saturating_sub(100).max(8);
+        let reached_target =
+            || Some(proc_figure(&lab, 1, "Threads").saturating_sub(threads)).filter(|current| *current <= target);
+        remaining = lab.wait_until(&format!("{target} of {remaining} threads left"), reached_target);
     }
-    println!("their threads ended in {:?}", left_at.elapsed());
+    println!("their threads ended in {:?}", closed_at.elapsed());
     lab.append("after");
     assert_eq!(lab.wait_for_equal_logs().len(), 3);
     lab.judge();
@@ -324,53 +327,56 @@ fn idle_connections(wanted: usize) {
 
 #[test]
 #[ignore = "needs prlimit"]
-fn a_thousand_idle_connections_cost_little() {
-    idle_connections(1_000);
+fn thousand_idle_connections_use_little_memory() {
+    check_idle_connections(1_000);
 }
 
 #[test]
 #[ignore = "long, needs prlimit"]
-fn ten_thousand_idle_connections() {
-    idle_connections(10_000);
+fn ten_thousand_idle_connections_use_little_memory() {
+    check_idle_connections(10_000);
 }
 
 /// A client that asks for the whole log again and again and never reads.
 #[test]
 #[ignore = "long"]
-fn a_client_that_never_reads() {
+fn node_disconnects_client_that_never_reads() {
     let lab = Lab::two_of_three();
     let leader = lab.wait_for_leader();
     for number in 0..12 {
         lab.append(&format!("{number} {}", "x".repeat(60_000)));
     }
     let memory = proc_figure(&lab, leader, "VmRSS");
-    let mut deaf = lab.open(leader);
+    let mut stalled_client = lab.open(leader);
     let mut watcher = lab.open(leader);
     assert!(watcher.send("watch").is_ok());
     let requests = "log\n".repeat(64);
     let deadline = Instant::now() + 2 * PATIENCE;
-    let (mut asked, mut most, mut worked) = (0, 0, 0);
-    assert!(deaf.stream.set_write_timeout(Some(Duration::from_millis(100))).is_ok());
+    let (mut requested, mut peak_kib, mut appends) = (0, 0, 0);
+    assert!(stalled_client.stream.set_write_timeout(Some(Duration::from_millis(100))).is_ok());
     // Until the node closes the connection. The answers are far more than sockets hold.
     loop {
-        match deaf.stream.write(requests.as_bytes()) {
-            Ok(bytes) => asked += bytes / 4,
+        match stalled_client.stream.write(requests.as_bytes()) {
+            Ok(bytes) => requested += bytes / 4,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(_) => break,
         }
-        if asked > 1000 || worked == 0 {
-            lab.append(&format!("beside it {worked}"));
-            worked += 1;
+        if requested > 1000 || appends == 0 {
+            lab.append(&format!("beside it {appends}"));
+            appends += 1;
             std::thread::sleep(Duration::from_millis(100));
         }
-        most = proc_figure(&lab, leader, "VmRSS").max(most);
+        peak_kib = proc_figure(&lab, leader, "VmRSS").max(peak_kib);
         if Instant::now() > deadline {
             lab.fail("the client that never reads is still served");
         }
     }
-    println!("{asked} pages of 256 KiB asked for and not read: {} KiB more resident", most.saturating_sub(memory));
-    assert!(most < memory + 64 * 1024, "{most} KiB resident, {memory} before");
-    assert!(worked > 0);
-    assert_eq!(lab.wait_for_equal_logs().len(), 13 + worked);
+    println!(
+        "{requested} pages of 256 KiB asked for and not read: {} KiB more resident",
+        peak_kib.saturating_sub(memory)
+    );
+    assert!(peak_kib < memory + 64 * 1024, "{peak_kib} KiB resident, {memory} before");
+    assert!(appends > 0);
+    assert_eq!(lab.wait_for_equal_logs().len(), 13 + appends);
     lab.judge();
 }

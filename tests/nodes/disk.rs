@@ -14,11 +14,11 @@ use crate::common::{PATIENCE, appender::Appender, limited};
 use raft_lab::event::Fact;
 
 /// Nothing may disturb a leader here.
-const PATIENT: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), ("HEARTBEAT_INTERVAL_MS", "150")];
+const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), ("HEARTBEAT_INTERVAL_MS", "150")];
 /// A log of about ten entries becomes a snapshot.
 const SMALL_LOG: (&str, &str) = ("SNAPSHOT_LOG_BYTES", "1000");
 
-fn wal(lab: &Lab, node: usize) -> PathBuf {
+fn wal_path(lab: &Lab, node: usize) -> PathBuf {
     lab.data_dir(node).join("wal.1")
 }
 
@@ -51,30 +51,35 @@ pub fn ends_with_error(lab: &mut Lab, node: usize) -> String {
 }
 
 #[track_caller]
-fn assert_says(line: &str, parts: &[&str]) {
+fn assert_contains_all(line: &str, parts: &[&str]) {
     assert!(parts.iter().all(|part| line.contains(part)), "expected {parts:?} in: {line}");
 }
 
 /// The node's command with a limit on the size of its files, in blocks of 512 bytes. It ignores the signal for this, so
 /// a write beyond the limit fails as on a full disk: with a part of it written.
 #[cfg(target_os = "linux")] // the shell of macOS counts larger blocks
-fn with_little_room(lab: &Lab, blocks: u32) -> Command {
+fn node_with_file_size_limit(lab: &Lab, blocks: u32) -> Command {
     limited(&lab.command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
 /// Three nodes, the first with little room. Appends strings, each a little longer than `bytes`, until it has logged
 /// this many errors. Returns how many: all of them are acknowledged.
 #[cfg(target_os = "linux")]
-fn append_until_errors(settings: &[(&str, &str)], blocks: u32, bytes: usize, errors: usize) -> (Lab, usize) {
-    let mut lab = Lab::prepare(3, &[&PATIENT, settings].concat());
-    let command = with_little_room(&lab, blocks);
+fn append_until_errors(
+    settings: &[(&str, &str)],
+    blocks: u32,
+    string_bytes: usize,
+    error_count: usize,
+) -> (Lab, usize) {
+    let mut lab = Lab::prepare(3, &[&STABLE_TIMERS, settings].concat());
+    let command = node_with_file_size_limit(&lab, blocks);
     lab.start_as(1, command);
     [2, 3].into_iter().for_each(|node| lab.start_node(node));
     let leader = lab.wait_for_leader();
     let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();
     let mut strings = 0;
-    while lab.lines_with(1, " ERROR ").len() < errors {
-        let text = format!("{strings} {}", "x".repeat(bytes));
+    while lab.lines_with(1, " ERROR ").len() < error_count {
+        let text = format!("{strings} {}", "x".repeat(string_bytes));
         // There are hundreds, and a busy disk is slow: each has its own patience. And a session, which snapshots hold
         // too.
         let appended = Appender::new(nodes.clone(), leader - 1).append(&text, Instant::now() + PATIENCE);
@@ -87,10 +92,10 @@ fn append_until_errors(settings: &[(&str, &str)], blocks: u32, bytes: usize, err
 
 #[test]
 #[cfg(target_os = "linux")] // ulimit -f
-fn a_disk_that_fills_up_ends_the_node_and_loses_nothing() {
+fn node_exits_on_full_disk_without_losing_data() {
     let (mut lab, strings) = append_until_errors(&[], 16, 700, 1);
     let error = ends_with_error(&mut lab, 1);
-    assert_says(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
+    assert_contains_all(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
     assert!(lab.connect(1).is_err());
     lab.append("the others go on");
     // With room again, the node cuts off the half-written end and gets the missing entries from the others.
@@ -101,25 +106,25 @@ fn a_disk_that_fills_up_ends_the_node_and_loses_nothing() {
 
 /// All are killed, because a running leader remembers a follower's acknowledgements.
 #[test]
-fn after_a_kill_a_torn_end_is_cut_off_and_damage_in_the_middle_is_refused() {
-    let mut lab = Lab::start_with(3, &PATIENT);
+fn torn_tail_is_truncated_but_corruption_prevents_start() {
+    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
     (1..=10).for_each(|number| _ = lab.append(&format!("SET {number}")));
     lab.wait_for_equal_logs();
     (1..=3).for_each(|node| lab.kill(node));
-    let (mut torn, mut damaged) = (read(&wal(&lab, 1)), read(&wal(&lab, 2)));
+    let (mut torn, mut damaged) = (read(&wal_path(&lab, 1)), read(&wal_path(&lab, 2)));
     // The file's length is set ahead of its content.
     let end = torn.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     torn.splice(end.., *b"deadbeef 99.1/2 entry 11@1 app");
-    write(&wal(&lab, 1), &torn);
-    let at = find(&damaged, "\"SET 4\"");
-    damaged[at + 5] ^= 1;
-    write(&wal(&lab, 2), &damaged);
-    let line = damaged[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
+    write(&wal_path(&lab, 1), &torn);
+    let offset = find(&damaged, "\"SET 4\"");
+    damaged[offset + 5] ^= 1;
+    write(&wal_path(&lab, 2), &damaged);
+    let line = damaged[..offset].iter().filter(|byte| **byte == b'\n').count() + 1;
 
     // It changes nothing; a second start says the same. The others do not need it.
     (1..=3).for_each(|node| lab.start_node(node));
     for _ in 0..2 {
-        assert_says(
+        assert_contains_all(
             &ends_with_error(&mut lab, 2),
             &[
                 &format!("{MAIN_SEPARATOR}wal.1: "),
@@ -128,7 +133,7 @@ fn after_a_kill_a_torn_end_is_cut_off_and_damage_in_the_middle_is_refused() {
                 "has lost synced data and cannot start",
             ],
         );
-        assert!(read(&wal(&lab, 2)) == damaged);
+        assert!(read(&wal_path(&lab, 2)) == damaged);
         lab.start_node(2);
     }
     ends_with_error(&mut lab, 2);
@@ -141,45 +146,57 @@ fn after_a_kill_a_torn_end_is_cut_off_and_damage_in_the_middle_is_refused() {
 
 /// Nodes that a person starts by hand. None may do harm.
 #[test]
-fn a_directory_that_is_not_its_own_and_a_taken_port_are_refused() {
-    let mut lab = Lab::start_with(3, &PATIENT);
+fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
+    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
     lab.append("SET 5");
     let before = lab.wait_for_equal_logs();
-    let (free, taken) = (format!("127.0.0.1:{}", free_port()), lab.address(2).to_string());
+    let (free_address, busy_address) = (format!("127.0.0.1:{}", free_port()), lab.address(2).to_string());
     #[cfg(target_os = "linux")] // /dev/null fails to sync
-    let device = {
-        let directory = lab.data_dir(8);
-        fs::create_dir(&directory).unwrap();
-        std::os::unix::fs::symlink("/dev/null", directory.join("wal.1")).unwrap();
-        directory
+    let dev_null_dir = {
+        let dir = lab.data_dir(8);
+        fs::create_dir(&dir).unwrap();
+        std::os::unix::fs::symlink("/dev/null", dir.join("wal.1")).unwrap();
+        dir
     };
-    let (three, five) = (lab.peers(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peers()));
-    let (own, other) = (lab.data_dir(1), lab.data_dir(9));
-    for (id, peers, listen, directory, parts) in [
-        ("1", &three, &free, &own, &["node_1: ", "in use by another node", "--data-dir"][..]),
-        ("1", &three, &taken, &other, &["cannot listen on", &taken, "--listen"]),
-        ("2", &three, &free, &own, &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir"]),
-        ("1", &five, &free, &own, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
+    let (three_peers, five_peers) = (lab.peers(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peers()));
+    let (node_1_dir, new_dir) = (lab.data_dir(1), lab.data_dir(9));
+    for (id, peers, listen, dir, parts) in [
+        ("1", &three_peers, &free_address, &node_1_dir, &["node_1: ", "in use by another node", "--data-dir"][..]),
+        ("1", &three_peers, &busy_address, &new_dir, &["cannot listen on", &busy_address, "--listen"]),
+        (
+            "2",
+            &three_peers,
+            &free_address,
+            &node_1_dir,
+            &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir"],
+        ),
+        ("1", &five_peers, &free_address, &node_1_dir, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
         #[cfg(target_os = "linux")]
-        ("1", &three, &free, &device, &["/wal.1: cannot sync", "a regular file that supports fsync"]),
+        (
+            "1",
+            &three_peers,
+            &free_address,
+            &dev_null_dir,
+            &["/wal.1: cannot sync", "a regular file that supports fsync"],
+        ),
     ] {
         let mut command = clean_command(program("node"));
-        command.args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(directory);
+        command.args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(dir);
         let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{error}"));
         let error = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
-        assert_says(&error, parts);
+        assert_contains_all(&error, parts);
         // Only the first one finds it running.
         lab.kill(1);
     }
-    assert!(!other.exists(), "it has touched a disk");
+    assert!(!new_dir.exists(), "it has touched a disk");
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs(), before);
     lab.judge();
 }
 
 #[test]
-fn a_closed_standard_output_ends_the_node() {
+fn node_exits_if_stdout_is_closed() {
     let lab = Lab::prepare(1, &[]);
     let mut child = lab.command(1).spawn().unwrap_or_else(|error| panic!("cannot run the node: {error}"));
     let _stdin = child.stdin.take();
@@ -187,82 +204,82 @@ fn a_closed_standard_output_ends_the_node() {
     let output = child.wait_with_output().unwrap_or_else(|error| panic!("{error}"));
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
-    assert_says(&error, &["standard output", "cannot write the log output"]);
+    assert_contains_all(&error, &["standard output", "cannot write the log output"]);
 }
 
 /// The node's file with this prefix and the highest number, and that number.
-fn newest(lab: &Lab, node: usize, head: &str) -> Option<(u64, PathBuf)> {
+fn newest_file(lab: &Lab, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
     let files = fs::read_dir(lab.data_dir(node)).ok()?;
     let numbered = files.filter_map(|file| {
         let path = file.ok()?.path();
-        Some((path.file_name()?.to_str()?.strip_prefix(head)?.parse().ok()?, path))
+        Some((path.file_name()?.to_str()?.strip_prefix(prefix)?.parse().ok()?, path))
     });
     numbered.max()
 }
 
 #[test]
-fn what_rots_on_the_leaders_disk_is_written_again_from_memory() {
-    rots_and_is_mended(200);
+fn leader_rewrites_corrupt_snapshot_from_memory() {
+    check_bit_rot_is_repaired(200);
 }
 
 #[test]
 #[ignore = "long"]
-fn a_snapshot_that_rots_is_written_again_and_goes_to_a_follower_in_several_pieces() {
+fn leader_rewrites_corrupt_snapshot_of_several_chunks() {
     // A piece has 256 KiB.
-    rots_and_is_mended(60_000);
+    check_bit_rot_is_repaired(60_000);
 }
 
 /// First the log, before a snapshot replaces it: that does no harm. Then the snapshot, which a follower needs: that has
 /// one ERROR line, not one for each heartbeat.
-fn rots_and_is_mended(bytes: usize) {
-    let mut lab = Lab::start_with(3, &[SMALL_LOG, PATIENT[0], PATIENT[1]]);
+fn check_bit_rot_is_repaired(string_bytes: usize) {
+    let mut lab = Lab::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = lab.wait_for_leader();
-    let [behind, stopped] = lab.others(leader)[..] else { panic!() };
+    let [lagging, stopped] = lab.others(leader)[..] else { panic!() };
     lab.append("SET 0");
     lab.wait_for_equal_logs();
-    lab.kill(behind);
-    let log = wal(&lab, leader);
+    lab.kill(lagging);
+    let log = wal_path(&lab, leader);
     write_byte(&log, find(&read(&log), "SET 0"), b'X');
     // Until a large one has just been made: the next one is due when the log has twice its length.
-    let (mut strings, text) = (1, "é\"".repeat(bytes / 3));
+    let (mut strings, text) = (1, "é\"".repeat(string_bytes / 3));
     let path = lab.wait_until("a large snapshot, and none under way", || {
         lab.append(&format!("{strings} {text}"));
         strings += 1;
         let status = lab.status(leader)?;
-        let (number, path) = newest(&lab, leader, "snapshot.")?;
-        let is_last = newest(&lab, leader, "wal.")?.0 == number;
-        (is_last && status.log_len < 5 && status.snapshot_bytes > 10 * bytes as u64).then_some(path)
+        let (number, path) = newest_file(&lab, leader, "snapshot.")?;
+        let is_complete = newest_file(&lab, leader, "wal.")?.0 == number;
+        (is_complete && status.log_len < 5 && status.snapshot_bytes > 10 * string_bytes as u64).then_some(path)
     });
     lab.kill(stopped);
     let mut snapshot = read(&path);
-    let at = snapshot.len() / 2;
-    snapshot[at] ^= 1;
+    let offset = snapshot.len() / 2;
+    snapshot[offset] ^= 1;
     write(&path, &snapshot);
-    lab.start_node(behind);
+    lab.start_node(lagging);
     // Without the transfer no entry is committed: two of three run.
     lab.append("committed by the leader and the one that was behind");
     lab.wait_for_lines(leader, " ERROR ", 1);
     let errors = lab.lines_with(leader, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", lab.story());
-    assert_says(&errors[0], &["snapshot on this node's disk is damaged", "writing a new one from memory"]);
+    assert_contains_all(&errors[0], &["snapshot on this node's disk is damaged", "writing a new one from memory"]);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
-    assert!(lab.lines_with(behind, " ERROR ").len() <= 2, "{}", lab.story());
+    assert!(lab.lines_with(lagging, " ERROR ").len() <= 2, "{}", lab.story());
     lab.judge();
 }
 
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // ulimit -f
-fn a_snapshot_that_does_not_fit_is_left_out_until_the_log_has_grown_as_much_again() {
+fn failed_snapshot_is_retried_only_after_log_grows() {
     // A file has at most 20 KiB: the second snapshot, of three times the first, is larger. Log files are shorter.
     let (mut lab, strings) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
-    let number = |head| newest(&lab, 1, head).map(|(number, _)| number);
+    let number = |prefix| newest_file(&lab, 1, prefix).map(|(number, _)| number);
     assert_eq!(number("wal."), Some(4), "one seal made a snapshot, two did not: {}", lab.story());
     assert_eq!(number("snapshot."), Some(2));
     assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.story());
     assert!(!lab.data_dir(1).join("snapshot.4.tmp").exists());
     for error in lab.lines_with(1, " ERROR ") {
-        assert_says(
+        assert_contains_all(
             &error,
             &["/snapshot.", ".tmp: cannot write the snapshot", "free some disk space", "The node keeps running"],
         );
@@ -273,28 +290,28 @@ fn a_snapshot_that_does_not_fit_is_left_out_until_the_log_has_grown_as_much_agai
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
     lab.wait_until("a snapshot of all that", || {
         lab.append(&"more".repeat(1000));
-        newest(&lab, 1, "snapshot.").filter(|(_, path)| read(path).len() > 20 * 1024)
+        newest_file(&lab, 1, "snapshot.").filter(|(_, path)| read(path).len() > 20 * 1024)
     });
     lab.judge();
 }
 
 #[test]
 #[cfg(target_os = "linux")] // ulimit -f
-fn a_leaders_snapshot_that_does_not_fit_is_thrown_away_until_there_is_room() {
-    let mut lab = Lab::start_with(3, &[SMALL_LOG, PATIENT[0], PATIENT[1]]);
+fn follower_discards_received_snapshot_while_disk_is_full() {
+    let mut lab = Lab::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     lab.append("before");
     lab.wait_for_equal_logs();
     lab.kill(1);
     for number in 1..=40 {
         lab.append(&format!("{number} {}", "x".repeat(200)));
     }
-    let command = with_little_room(&lab, 8);
+    let command = node_with_file_size_limit(&lab, 8);
     lab.start_as(1, command);
     // One line for all the attempts, and the node goes on.
     lab.wait_for_lines(1, "SNAPSHOT   receiving", 3);
     let errors = lab.lines_with(1, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", lab.story());
-    assert_says(&errors[0], &["/received.", ".tmp: cannot write the snapshot at byte", "free some disk space"]);
+    assert_contains_all(&errors[0], &["/received.", ".tmp: cannot write the snapshot at byte", "free some disk space"]);
     lab.kill(1);
     lab.start_node(1);
     lab.wait_for_equal_logs();

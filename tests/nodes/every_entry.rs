@@ -27,8 +27,8 @@ pub fn flood(lab: &Lab, numbers: Range<usize>) {
         let lines: Vec<_> = batch.iter().map(|number| format!("append \"item{number}\"")).collect();
         connection.send(&lines.join("\n")).unwrap();
         for _ in batch {
-            let answer = connection.line().unwrap();
-            assert!(answer.starts_with("ok "), "{answer}");
+            let reply = connection.line().unwrap();
+            assert!(reply.starts_with("ok "), "{reply}");
         }
     }
 }
@@ -41,22 +41,24 @@ fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + 
 }
 
 /// `client watch`. It ends with this value.
-struct Watch(Child);
+struct WatchProcess(Child);
 
-impl Watch {
-    fn start(lab: &Lab, output: Stdio) -> Watch {
-        Watch(played::command(&[&lab.peers()], &["watch"]).stdout(output).stderr(Stdio::piped()).spawn().unwrap())
+impl WatchProcess {
+    fn start(lab: &Lab, output: Stdio) -> WatchProcess {
+        WatchProcess(
+            played::command(&[&lab.peers()], &["watch"]).stdout(output).stderr(Stdio::piped()).spawn().unwrap(),
+        )
     }
 
     /// Ends it, and returns how many lines it says that it has skipped.
-    fn skipped(mut self) -> usize {
+    fn stop_and_count_skipped(mut self) -> usize {
         let messages = lines_of(self.0.stderr.take().unwrap());
         drop(self);
         messages.filter_map(|line| line.strip_prefix("-- skipped ")?.split(' ').next()?.parse::<usize>().ok()).sum()
     }
 }
 
-impl Drop for Watch {
+impl Drop for WatchProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -64,7 +66,7 @@ impl Drop for Watch {
 }
 
 /// The numbers of the strings that have an APPEND line of their own, and of those with a COMMIT line of their own.
-fn logged_alone(events: &[Event]) -> [Vec<usize>; 2] {
+fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
         let number = |event: &Event| match &event.fact {
             Fact::Append { span, .. } | Fact::Commit { span } if span.count() == 1 => match &span.closing {
@@ -78,17 +80,17 @@ fn logged_alone(events: &[Event]) -> [Vec<usize>; 2] {
 }
 
 #[test]
-fn every_entry_has_its_two_lines_on_every_node_and_also_on_one_that_catches_up() {
+fn every_node_logs_append_and_commit_of_each_entry() {
     const STRINGS: usize = 2000;
     let mut lab = Lab::start_with(3, &NO_SNAPSHOTS);
-    let late = lab.others(lab.wait_for_leader())[0];
-    lab.kill(late);
+    let lagging = lab.others(lab.wait_for_leader())[0];
+    lab.kill(lagging);
     flood(&lab, 0..STRINGS);
-    lab.start_node(late);
-    let all: Vec<usize> = (0..STRINGS).collect();
+    lab.start_node(lagging);
+    let expected: Vec<usize> = (0..STRINGS).collect();
     for node in 1..=3 {
         lab.wait_for_lines(node, &format!("\"item{}\"", STRINGS - 1), 2);
-        assert!(logged_alone(&lab.events(node)) == [all.clone(), all.clone()], "node_{node}");
+        assert!(items_with_own_line(&lab.events(node)) == [expected.clone(), expected.clone()], "node_{node}");
     }
     lab.judge();
 }
@@ -96,53 +98,55 @@ fn every_entry_has_its_two_lines_on_every_node_and_also_on_one_that_catches_up()
 /// The restarted leader needs this follower for its majority, so the follower learns of all commits in one message.
 #[test]
 #[ignore = "long"]
-fn a_follower_that_commits_very_many_entries_at_once_logs_each() {
+fn follower_logs_each_entry_of_huge_commit() {
     const STRINGS: usize = 140_000;
     let mut lab = Lab::prepare(3, &NO_SNAPSHOTS);
-    let start_unread = |lab: &mut Lab, node| {
+    let start_without_output = |lab: &mut Lab, node| {
         let mut command = lab.command(node);
         command.stdout(Stdio::null());
         lab.start_as(node, command);
     };
-    (1..=3).for_each(|node| start_unread(&mut lab, node));
+    (1..=3).for_each(|node| start_without_output(&mut lab, node));
     lab.elect();
     lab.wait_for_trust();
     let leader = lab.wait_for_leader();
-    let [late, other] = lab.others(leader)[..] else { panic!() };
-    lab.kill(late);
+    let [lagging, other] = lab.others(leader)[..] else { panic!() };
+    lab.kill(lagging);
     flood(&lab, 0..STRINGS);
     [leader, other].into_iter().for_each(|node| lab.kill(node));
-    start_unread(&mut lab, leader);
-    let (mut command, file) = (lab.command(late), lab.data_dir(late).with_file_name("late.log"));
+    start_without_output(&mut lab, leader);
+    let (mut command, file) = (lab.command(lagging), lab.data_dir(lagging).with_file_name("late.log"));
     command.stdout(File::create(&file).unwrap());
-    lab.start_as(late, command);
-    lab.wait_until("the follower has caught up", || lab.status(late).filter(|status| status.applied > STRINGS as u64));
+    lab.start_as(lagging, command);
+    lab.wait_until("the follower has caught up", || {
+        lab.status(lagging).filter(|status| status.applied > STRINGS as u64)
+    });
     let last = format!("\"item{}\"", STRINGS - 1);
-    let has_all = |text: &String| text.matches(&last).count() == 2;
-    let text = lab.wait_until("its last line", || fs::read_to_string(&file).ok().filter(has_all));
+    let is_complete = |text: &String| text.matches(&last).count() == 2;
+    let text = lab.wait_until("its last line", || fs::read_to_string(&file).ok().filter(is_complete));
     assert_eq!(text.matches("\"item").count(), 2 * STRINGS);
 }
 
 /// No heartbeat comes in this test, so only the leader's message after the burst can carry the commit index.
 #[test]
-fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
+fn followers_commit_last_entry_of_burst_without_heartbeat() {
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
     let leader = lab.wait_for_leader();
     let mut connection = lab.open(leader);
     for burst in 0..10 {
         // One string at a time, or all at once.
-        let (rounds, at_once) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
-        let mut answer = String::new();
+        let (rounds, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
+        let mut reply = String::new();
         for _ in 0..rounds {
-            connection.send(&vec!["append \"x\""; at_once].join("\n")).unwrap();
-            (0..at_once).for_each(|_| answer = connection.line().unwrap());
+            connection.send(&vec!["append \"x\""; batch_size].join("\n")).unwrap();
+            (0..batch_size).for_each(|_| reply = connection.line().unwrap());
         }
-        let last = answer.strip_prefix("ok ").expect(&answer);
+        let last = reply.strip_prefix("ok ").expect(&reply);
         for follower in lab.others(leader) {
             lab.wait_until("the follower has committed the last entry", || {
                 let saved = fs::read_to_string(lab.data_dir(follower).join("committed")).ok()?;
-                let read = lab.log(follower)?.pop()?;
-                [saved, read].iter().all(|text| text.starts_with(&format!("{last} "))).then_some(())
+                let logged = lab.log(follower)?.pop()?;
+                [saved, logged].iter().all(|text| text.starts_with(&format!("{last} "))).then_some(())
             });
         }
     }
@@ -151,7 +155,7 @@ fn the_followers_learn_that_the_last_entry_of_a_burst_is_committed() {
 /// Nobody reads at first. Without ranges, these strings would exceed `LOG_BUSY_THRESHOLD`, and clients would get `busy`.
 #[test]
 #[ignore = "long"]
-fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> {
+fn entries_share_lines_only_while_stdout_lags() -> io::Result<()> {
     const STRINGS: usize = 100_000;
     let mut lab = Lab::prepare(1, &NO_SNAPSHOTS);
     let (reader, writer) = io::pipe()?;
@@ -162,23 +166,23 @@ fn entries_share_lines_only_while_standard_output_is_behind() -> io::Result<()> 
     flood(&lab, 0..STRINGS);
 
     let (mut lines, mut text) = (lines_of(reader), String::new());
-    let mut read_through = |part: &str| {
+    let mut read_past = |part: &str| {
         let found = lines.by_ref().inspect(|line| text.extend([line, "\n"])).any(|line| line.contains(part));
         assert!(found, "no line has {part}");
     };
-    read_through(&format!("\"item{}\"", STRINGS - 1));
-    read_through("DISK       standard output has caught up");
+    read_past(&format!("\"item{}\"", STRINGS - 1));
+    read_past("DISK       standard output has caught up");
     flood(&lab, STRINGS..STRINGS + 500);
     let last = format!("\"item{}\"", STRINGS + 499);
-    (0..2).for_each(|_| read_through(&last));
+    (0..2).for_each(|_| read_past(&last));
 
     let events: Vec<Event> = text.lines().map(|line| Mark::strip(line).parse().unwrap()).collect();
     let parts: Vec<_> = events.split(|event| event.text().to_string().starts_with("standard output")).collect();
-    let [before, behind, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
-    let [appended, committed] = logged_alone(before);
+    let [before, lagging, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
+    let [appended, committed] = items_with_own_line(before);
     assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
-    assert!(behind.iter().any(|event| matches!(&event.fact, Fact::Append { span, .. } if span.count() > 1)));
-    assert!(logged_alone(after).iter().all(|alone| alone.iter().copied().eq(STRINGS..STRINGS + 500)));
+    assert!(lagging.iter().any(|event| matches!(&event.fact, Fact::Append { span, .. } if span.count() > 1)));
+    assert!(items_with_own_line(after).iter().all(|items| items.iter().copied().eq(STRINGS..STRINGS + 500)));
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();
     let logs = logs.finish();
@@ -224,7 +228,7 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
 /// The nodes print colours, as under Compose, and none of them may reach a watcher.
 #[test]
 #[ignore = "long, needs python3"]
-fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> io::Result<()> {
+fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     const STRINGS: usize = 10_000;
     let lab = Lab::start_with(3, &[("COLOR", "always"), PATIENT[0], PATIENT[1]]);
     let web = Web::start(&lab, &[]);
@@ -233,17 +237,18 @@ fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> i
     #[cfg(unix)] // pseudo-terminals
     let terminal = Terminal::start(&["--cluster", &lab.peers(), "watch"]);
     let file = lab.data_dir(1).with_file_name("watch.log");
-    let (fast, mut slow) = (Watch::start(&lab, File::create(&file)?.into()), Watch::start(&lab, Stdio::piped()));
-    let mut slow_lines = lines_of(slow.0.stdout.take().unwrap());
-    let saved_with = |part: &str, count| {
-        let has_it = |text: &String| text.matches(part).count() >= count;
-        lab.wait_until("the file has the lines", || fs::read_to_string(&file).ok().filter(has_it))
+    let (file_watch, mut pipe_watch) =
+        (WatchProcess::start(&lab, File::create(&file)?.into()), WatchProcess::start(&lab, Stdio::piped()));
+    let mut pipe_lines = lines_of(pipe_watch.0.stdout.take().unwrap());
+    let wait_for_file_text = |part: &str, count| {
+        let has_text = |text: &String| text.matches(part).count() >= count;
+        lab.wait_until("the file has the lines", || fs::read_to_string(&file).ok().filter(has_text))
     };
     // Each reader is connected to all nodes before the load begins.
-    for node in (1..=3).map(|node| format!(" node_{node} t")) {
-        saved_with(&node, 1);
-        assert!(slow_lines.any(|line| line.contains(&node)));
-        while !stream.line()?.contains(&node) {}
+    for node_prefix in (1..=3).map(|node_prefix| format!(" node_{node_prefix} t")) {
+        wait_for_file_text(&node_prefix, 1);
+        assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
+        while !stream.line()?.contains(&node_prefix) {}
     }
     #[cfg(unix)]
     terminal.wait_for(0, &["HEARTBEAT"]);
@@ -252,18 +257,24 @@ fn under_load_programs_get_every_line_and_people_are_told_what_is_skipped() -> i
     // Ask only the leader. A follower would log its redirect, and `count_items` would count that line.
     lab.ask(lab.wait_for_leader(), "append \"the end\"\n")?;
     assert_eq!(count_items(std::iter::from_fn(|| stream.line().ok())), 6 * STRINGS);
-    assert_eq!((count_items(saved_with("\"the end\"", 6).lines().map(String::from)), fast.skipped()), (6 * STRINGS, 0));
+    assert_eq!(
+        (
+            count_items(wait_for_file_text("\"the end\"", 6).lines().map(String::from)),
+            file_watch.stop_and_count_skipped()
+        ),
+        (6 * STRINGS, 0)
+    );
     // The reader of the pipe begins only now, and takes at most 4,000 lines per second.
-    let of_slow = count_items(slow_lines.enumerate().map(|(number, line)| {
+    let received = count_items(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
     }));
-    let skipped = slow.skipped();
-    assert!(skipped > 0 && of_slow + skipped >= 6 * STRINGS, "{of_slow} lines, {skipped} skipped");
+    let skipped = pipe_watch.stop_and_count_skipped();
+    assert!(skipped > 0 && received + skipped >= 6 * STRINGS, "{received} lines, {skipped} skipped");
     #[cfg(unix)]
     {
-        let skipped = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);
-        terminal.wait_for(skipped, &["L t", " COMMIT ", "\"the end\""]);
+        let notice_offset = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);
+        terminal.wait_for(notice_offset, &["L t", " COMMIT ", "\"the end\""]);
     }
     Ok(())
 }
@@ -273,7 +284,7 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut lab = Lab::start(1);
     let proxy = Cable::to(lab.address(1));
     let mut command = played::command(&[&proxy.address()], &["watch", "--restarted"]);
-    let mut watch = Watch(command.stdout(Stdio::piped()).spawn()?);
+    let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
     let mut lines = lines_of(watch.0.stdout.take().unwrap());
     // The client closes one connection when it has identified the process, and another when it loses the node.
     let wait_for_closed = |count| {
@@ -305,12 +316,12 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
 
 /// How many lines have a string of [`flood`], until all three nodes have appended and committed "the end".
 fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
-    let (mut items, mut ends) = (0, 0);
-    while ends < 6 {
+    let (mut items, mut end_lines) = (0, 0);
+    while end_lines < 6 {
         let line = lines.next().expect("the last string has six lines");
         assert!(!line.contains('\x1b') && !line.contains("\\u{1b}"), "{line}");
         items += usize::from(line.contains("\"item"));
-        ends += usize::from(line.contains("\"the end\""));
+        end_lines += usize::from(line.contains("\"the end\""));
     }
     items
 }

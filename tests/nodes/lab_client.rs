@@ -10,7 +10,7 @@ use crate::common::installed::{PYTHON, require};
 use crate::common::{CALM, Connection, Lab};
 
 /// The calls of Python 3.11 to `http://127.0.0.1:1234`, byte for byte.
-const IS_LEADER: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
+const IS_LEADER_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
                          User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
                          <?xml version='1.0'?>\n<methodCall>\n<methodName>is_leader</methodName>\n<params>\n</params>\n\
                          </methodCall>\n";
@@ -18,7 +18,7 @@ pub const SET_5: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-E
                      User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 167\r\n\r\n\
                      <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
                      <value><string>SET 5</string></value>\n</param>\n</params>\n</methodCall>\n";
-const ODD: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
+const SPECIAL_CHARS_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
                    User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 198\r\n\r\n\
                    <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
                    <value><string>a &lt; b &amp; \"c\"\r\n\t\u{e9}\u{1f42d} ]]&gt; \u{1}</string></value>\n</param>\n</params>\n\
@@ -30,7 +30,7 @@ pub fn answer(connection: &mut Connection) -> String {
     loop {
         let line = connection.line().unwrap_or_else(|error| panic!("{error} after {status:?}"));
         match line.trim_end().split_once(' ') {
-            Some(("HTTP/1.1", words)) => status = words.split(' ').next().unwrap_or_default().to_string(),
+            Some(("HTTP/1.1", rest)) => status = rest.split(' ').next().unwrap_or_default().to_string(),
             Some(("Content-Length:", bytes)) => length = bytes.parse().unwrap_or_else(|_| panic!("{line}")),
             Some(_) => {}
             None => break,
@@ -39,46 +39,47 @@ pub fn answer(connection: &mut Connection) -> String {
     let mut body = vec![0; length];
     connection.reader.read_exact(&mut body).unwrap_or_else(|error| panic!("{error} after {status:?}"));
     let body = String::from_utf8(body).unwrap_or_default();
-    let inside = |tag: &str| Some(body.split_once(&format!("<{tag}>"))?.1.split_once(&format!("</{tag}>"))?.0);
-    let value = inside("boolean").map(str::to_string).or(inside("string").map(|why| format!("fault: {why}")));
+    let tag_content = |tag: &str| Some(body.split_once(&format!("<{tag}>"))?.1.split_once(&format!("</{tag}>"))?.0);
+    let value =
+        tag_content("boolean").map(str::to_string).or(tag_content("string").map(|message| format!("fault: {message}")));
     format!("{status} {}", value.unwrap_or(body))
 }
 
 /// Sends this on a connection of its own.
-fn ask(lab: &Lab, node: usize, request: &str) -> String {
+fn send_request(lab: &Lab, node: usize, request: &str) -> String {
     let mut connection = lab.open(node);
     connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| lab.fail(&error.to_string()));
     answer(&mut connection)
 }
 
 /// A call with these fields.
-fn post(fields: &str, body: &str) -> String {
-    format!("POST /RPC2 HTTP/1.1\r\n{fields}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+fn http_post(headers: &str, body: &str) -> String {
+    format!("POST /RPC2 HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
-fn body(method: &str, parameters: &str) -> String {
+fn call_xml(method: &str, parameters: &str) -> String {
     format!("<methodCall><methodName>{method}</methodName><params>{parameters}</params></methodCall>")
 }
 
-fn appending(text: &str) -> String {
-    body("leader_receive_log", &format!("<param><value>{text}</value></param>"))
+fn append_call_xml(text: &str) -> String {
+    call_xml("leader_receive_log", &format!("<param><value>{text}</value></param>"))
 }
 
 /// The strings of the lab's log, at all nodes.
-fn strings(lab: &Lab) -> Vec<String> {
+fn logged_strings(lab: &Lab) -> Vec<String> {
     let lines = lab.wait_for_equal_logs();
     lines.iter().filter_map(|line| Some(line.split_once(' ')?.1.to_string())).collect()
 }
 
 #[test]
-fn pythons_calls_are_answered_by_the_leader_alone() {
+fn xml_rpc_calls_return_true_only_on_leader() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };
         // One connection for all calls, as Python keeps it.
         let mut connection = lab.open(node);
-        for call in [IS_LEADER, SET_5, ODD, IS_LEADER] {
+        for call in [IS_LEADER_CALL, SET_5, SPECIAL_CHARS_CALL, IS_LEADER_CALL] {
             let (head, body) = call.split_once("\r\n\r\n").unwrap_or_default();
             let sent = connection.send_bytes(format!("{head}\r\n\r\n").as_bytes());
             let sent = sent.and_then(|()| connection.send_bytes(body.as_bytes()));
@@ -89,77 +90,89 @@ fn pythons_calls_are_answered_by_the_leader_alone() {
             lab.wait_for_lines(node, &format!("CLIENT     append \"SET 5\" redirected to node_{leader}"), 1);
         }
     }
-    let old = |call: &str| call.replace("HTTP/1.1\r\nHost: 127.0.0.1:1234", "HTTP/1.0");
+    let as_http_1_0 = |call: &str| call.replace("HTTP/1.1\r\nHost: 127.0.0.1:1234", "HTTP/1.0");
     let mut connection = lab.open(leader);
-    assert!(connection.send_bytes(old(SET_5).as_bytes()).is_ok());
+    assert!(connection.send_bytes(as_http_1_0(SET_5).as_bytes()).is_ok());
     assert_eq!(answer(&mut connection), "200 1");
     assert_eq!(connection.line().ok().as_deref(), Some(""), "the connection ends with the answer");
-    let odd = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
-    assert_eq!(strings(&lab), [r#""SET 5""#, odd, r#""SET 5""#]);
+    let special = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
+    assert_eq!(logged_strings(&lab), [r#""SET 5""#, special, r#""SET 5""#]);
     lab.judge();
 }
 
 #[test]
-fn without_a_majority_the_string_is_not_committed_in_time() {
+fn xml_rpc_append_returns_false_without_majority() {
     let mut lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| lab.kill(node));
-    assert_eq!(ask(&lab, leader, SET_5), "200 0");
-    assert_eq!(ask(&lab, leader, IS_LEADER), "200 0", "it has stepped down");
-    assert_eq!(ask(&lab, leader, SET_5), "200 0");
+    assert_eq!(send_request(&lab, leader, SET_5), "200 0");
+    assert_eq!(send_request(&lab, leader, IS_LEADER_CALL), "200 0", "it has stepped down");
+    assert_eq!(send_request(&lab, leader, SET_5), "200 0");
     lab.wait_for_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
 }
 
 #[test]
-fn what_is_no_call_gets_an_answer_and_does_nothing() {
+fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
-    let xml = "Host: localhost\r\nContent-Type: text/xml";
-    let long = |bytes: usize| appending(&"x".repeat(bytes));
+    let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
+    let long = |bytes: usize| append_call_xml(&"x".repeat(bytes));
     // The deepest value that is read takes the most of a connection's small stack.
-    let (begin, end) = ("<struct><member><name/><value>", "</value></member></struct>");
-    let nested = |depth: usize| appending(&(begin.repeat(depth) + &end.repeat(depth)));
+    let (open, close) = ("<struct><member><name/><value>", "</value></member></struct>");
+    let nested = |depth: usize| append_call_xml(&(open.repeat(depth) + &close.repeat(depth)));
     for (request, expected) in [
-        (post(xml, &body("heartbeat", "<param><value><int>5</int></value></param>")), "200 fault: unknown method"),
-        (post(xml, &body("leader_receive_log", "")), "200 fault: leader_receive_log takes one string"),
-        (post(xml, &body("is_leader", "<param><value>x</value></param>")), "200 fault: is_leader takes no parameters"),
-        (post(xml, &appending("<i4>5</i4>")), "200 fault: leader_receive_log takes one string"),
-        (post(xml, &nested(16)), "200 fault: leader_receive_log takes one string"),
-        (post(xml, &nested(17)), "200 fault: expected at most 16 nested arrays and structs"),
-        (post(xml, appending("cut").trim_end_matches("</methodCall>")), "200 fault: "),
-        (post(xml, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
-        (post(xml, &long(65_537)), "200 fault: expected a string of at most 65536 bytes"),
-        (post(xml, &long(1024 * 1024)), "413 "),
+        (
+            http_post(xml_headers, &call_xml("heartbeat", "<param><value><int>5</int></value></param>")),
+            "200 fault: unknown method",
+        ),
+        (http_post(xml_headers, &call_xml("leader_receive_log", "")), "200 fault: leader_receive_log takes one string"),
+        (
+            http_post(xml_headers, &call_xml("is_leader", "<param><value>x</value></param>")),
+            "200 fault: is_leader takes no parameters",
+        ),
+        (http_post(xml_headers, &append_call_xml("<i4>5</i4>")), "200 fault: leader_receive_log takes one string"),
+        (http_post(xml_headers, &nested(16)), "200 fault: leader_receive_log takes one string"),
+        (http_post(xml_headers, &nested(17)), "200 fault: expected at most 16 nested arrays and structs"),
+        (http_post(xml_headers, append_call_xml("cut").trim_end_matches("</methodCall>")), "200 fault: "),
+        (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
+        (http_post(xml_headers, &long(65_537)), "200 fault: expected a string of at most 65536 bytes"),
+        (http_post(xml_headers, &long(1024 * 1024)), "413 "),
         // What a browser can send for another page, without asking or under another name for this address.
-        (post("Host: localhost\r\nContent-Type: text/plain", &appending("x")), "415 Content-Type: expected text/xml"),
-        (post("Host: localhost", &appending("x")), "415 "),
-        (post(&xml.replace("localhost", "evil.example"), &appending("x")), "421 unknown host name \"evil.example\""),
-        (post(&format!("{xml}\r\nOrigin: http://evil.example"), &appending("x")), "403 "),
+        (
+            http_post("Host: localhost\r\nContent-Type: text/plain", &append_call_xml("x")),
+            "415 Content-Type: expected text/xml",
+        ),
+        (http_post("Host: localhost", &append_call_xml("x")), "415 "),
+        (
+            http_post(&xml_headers.replace("localhost", "evil.example"), &append_call_xml("x")),
+            "421 unknown host name \"evil.example\"",
+        ),
+        (http_post(&format!("{xml_headers}\r\nOrigin: http://evil.example"), &append_call_xml("x")), "403 "),
         ("OPTIONS /RPC2 HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 "),
         ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 this port serves no web page, only"),
         ("GET / HTTP/1.1\r\n\r\n".to_string(), "400 "),
     ] {
-        let answered = ask(&lab, 1, &request);
-        assert!(answered.starts_with(expected), "{}: {answered}", &request[..request.len().min(300)]);
+        let response = send_request(&lab, 1, &request);
+        assert!(response.starts_with(expected), "{}: {response}", &request[..request.len().min(300)]);
     }
     // A call that ends too early.
-    let mut torn = lab.open(1);
-    let sent = torn.send_bytes(&SET_5.as_bytes()[..SET_5.len() - 1]);
-    assert!(sent.and_then(|()| torn.stream.shutdown(Shutdown::Write)).is_ok());
-    assert_eq!(torn.line().ok().as_deref(), Some(""), "nobody waits for an answer");
-    assert!(strings(&lab).is_empty());
+    let mut truncated = lab.open(1);
+    let sent = truncated.send_bytes(&SET_5.as_bytes()[..SET_5.len() - 1]);
+    assert!(sent.and_then(|()| truncated.stream.shutdown(Shutdown::Write)).is_ok());
+    assert_eq!(truncated.line().ok().as_deref(), Some(""), "nobody waits for an answer");
+    assert!(logged_strings(&lab).is_empty());
     lab.wait_for_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
-    assert_eq!(ask(&lab, 1, &post(xml, &long(65_536))), "200 1");
+    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long(65_536))), "200 1");
     // A `<` takes the most bytes.
-    assert_eq!(ask(&lab, 1, &post(xml, &appending(&"&lt;".repeat(65_536)))), "200 1");
-    assert_eq!(strings(&lab).len(), 2);
+    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
+    assert_eq!(logged_strings(&lab).len(), 2);
 }
 
 /// As the course's client does it: it asks each node, and sends the strings to the one that leads.
 #[test]
 #[ignore = "needs python3"]
 fn python_finds_the_leader_and_appends() {
-    const CLIENT: &str = r#"
+    const SCRIPT: &str = r#"
 import sys
 from xmlrpc.client import Fault, ServerProxy
 sent = ["SET 5", "", "a < b & 'c' > \"d\"\n\r\n\t", "m\u00f6use \U0001f42d ]]>", "&amp;" * 13000]
@@ -182,25 +195,25 @@ print("all as it should be")
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let ports = (1..=3).map(|node| lab.address(node).port().to_string());
-    let output = Command::new(PYTHON).args(["-c", CLIENT]).args(ports).output();
+    let output = Command::new(PYTHON).args(["-c", SCRIPT]).args(ports).output();
     let output = output.unwrap_or_else(|error| panic!("python3: {error}"));
-    let said = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     assert_eq!(
-        said.lines().collect::<Vec<_>>(),
+        stdout.lines().collect::<Vec<_>>(),
         ["all as it should be"],
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let strings = strings(&lab);
-    let odd = [r#""SET 5""#, r#""""#, r#""a < b & 'c' > \"d\"\n\r\n\t""#, r#""möuse 🐭 ]]>""#];
-    assert_eq!(strings[..4], odd);
+    let strings = logged_strings(&lab);
+    let expected = [r#""SET 5""#, r#""""#, r#""a < b & 'c' > \"d\"\n\r\n\t""#, r#""möuse 🐭 ]]>""#];
+    assert_eq!(strings[..4], expected);
     assert_eq!((strings.len(), strings[4].len()), (5, 65_002));
 }
 
 /// Python reads what we write, shows it as we do, and we read what it writes.
 #[test]
 #[ignore = "needs python3"]
-fn python_has_the_same_values() {
+fn xml_rpc_values_round_trip_through_python() {
     const ECHO: &str = r#"
 import sys
 from xmlrpc.client import Fault, dumps, loads
@@ -224,24 +237,28 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
     params.push(Value::Struct(members.into()));
     params.push(Value::Int(1 << 40));
     let call = MethodCall { method: "request_vote".to_string(), params };
-    let odd = MethodCall { method: "f".to_string(), params: vec![text("\0\u{1}\u{b}\u{1f}\u{fffe}\u{ffff}")] };
+    let control_chars_call =
+        MethodCall { method: "f".to_string(), params: vec![text("\0\u{1}\u{b}\u{1f}\u{fffe}\u{ffff}")] };
 
     let mut python = Command::new(PYTHON);
     let python = python.args(["-c", ECHO]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut python = python.unwrap_or_else(|error| panic!("python3: {error}"));
-    let sent = python.stdin.take().map(|mut stdin| stdin.write_all((call.encode() + "\0" + &odd.encode()).as_bytes()));
+    let sent = python
+        .stdin
+        .take()
+        .map(|mut stdin| stdin.write_all((call.encode() + "\0" + &control_chars_call.encode()).as_bytes()));
     assert!(matches!(sent, Some(Ok(()))), "{sent:?}");
     let output = python.wait_with_output().unwrap_or_else(|error| panic!("python3: {error}"));
-    let said = String::from_utf8_lossy(&output.stdout);
-    let mut said = said.split('\0');
-    let mut next = || said.next().unwrap_or_default();
-    assert_eq!(next(), call.to_string());
-    assert_eq!(MethodCall::read(next().as_bytes()), Ok(MethodCall { params: vec![Value::Nil], ..call.clone() }));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let mut parts = stdout.split('\0');
+    let mut next_part = || parts.next().unwrap_or_default();
+    assert_eq!(next_part(), call.to_string());
+    assert_eq!(MethodCall::read(next_part().as_bytes()), Ok(MethodCall { params: vec![Value::Nil], ..call.clone() }));
     for value in &call.params[..call.params.len() - 1] {
-        assert_eq!(MethodResponse::read(next().as_bytes()), Ok(MethodResponse::Value(value.clone())));
+        assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Value(value.clone())));
     }
     // XML has no such characters, and Python would refuse the whole message.
-    assert_eq!(next(), format!("f('{}')", "\u{fffd}".repeat(6)));
-    assert_eq!((next().is_empty(), next().is_empty()), (false, false));
-    assert_eq!(MethodResponse::read(next().as_bytes()), Ok(MethodResponse::Fault("a < b".to_string())));
+    assert_eq!(next_part(), format!("f('{}')", "\u{fffd}".repeat(6)));
+    assert_eq!((next_part().is_empty(), next_part().is_empty()), (false, false));
+    assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Fault("a < b".to_string())));
 }

@@ -13,7 +13,7 @@ fn client(lab: &Lab, arguments: &[&str]) -> Output {
 }
 
 /// A cluster with the key "a" and some strings, and these as `client log` prints them.
-fn with_data(settings: &[(&str, &str)]) -> (Lab, String) {
+fn start_with_data(settings: &[(&str, &str)]) -> (Lab, String) {
     let lab = Lab::start_with(3, settings);
     (1..=20).for_each(|number| _ = lab.append(&format!("string {number}")));
     assert!(client(&lab, &["put", "a", "cat"]).status.success());
@@ -23,17 +23,17 @@ fn with_data(settings: &[(&str, &str)]) -> (Lab, String) {
     (lab, log)
 }
 
-fn wait_until_not_ready(lab: &Lab, node: usize, why: &str) {
-    let expected = format!("error no-leader not ready: {why}");
+fn wait_until_not_ready(lab: &Lab, node: usize, reason: &str) {
+    let expected = format!("error no-leader not ready: {reason}");
     for request in ["log local", "get \"a\" local", "keys local"] {
-        lab.wait_until(&expected, || lab.ask(node, request).ok().filter(|answer| *answer == [expected.clone()]));
+        lab.wait_until(&expected, || lab.ask(node, request).ok().filter(|reply| *reply == [expected.clone()]));
     }
 }
 
-fn a_single_survivor_serves_its_data(settings: &[(&str, &str)]) {
-    let (mut lab, log) = with_data(settings);
+fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
+    let (mut lab, log) = start_with_data(settings);
     kill_all(&mut lab);
-    let seen = lab.events(2).len();
+    let old_events = lab.events(2).len();
     lab.start_node(2);
     let before = lab.wait_until("a status", || lab.status(2));
     let output = client(&lab, &["log", "--stale"]);
@@ -47,7 +47,11 @@ fn a_single_survivor_serves_its_data(settings: &[(&str, &str)]) {
     let after = lab.wait_until("a status", || lab.status(2));
     assert_eq!([after.commit, after.applied], [before.snapshot.index; 2], "only local reads change");
     assert_eq!(after.snapshot, before.snapshot);
-    assert!(!lab.events(2)[seen..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })), "{}", lab.story());
+    assert!(
+        !lab.events(2)[old_events..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
+        "{}",
+        lab.story()
+    );
     lab.start_node(1);
     let added = format!("{} \"added\"\n", lab.append("added"));
     assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string is there once");
@@ -55,19 +59,19 @@ fn a_single_survivor_serves_its_data(settings: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_single_survivor_serves_its_log() {
-    a_single_survivor_serves_its_data(&[]);
+fn single_survivor_serves_its_log() {
+    check_single_survivor_serves_data(&[]);
 }
 
 #[test]
-fn a_single_survivor_serves_its_snapshot_and_the_entries_after_it() {
-    a_single_survivor_serves_its_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+fn single_survivor_serves_snapshot_and_later_entries() {
+    check_single_survivor_serves_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
 }
 
 /// The file `committed` is never synced, so a power failure can leave an older version.
 #[test]
-fn survivor_of_a_power_failure_reports_the_entries_that_it_omits() {
-    let (mut lab, log) = with_data(&[]);
+fn read_after_power_failure_reports_omitted_entries() {
+    let (mut lab, log) = start_with_data(&[]);
     let file = lab.data_dir(2).join("committed");
     let old = fs::read_to_string(&file).unwrap();
     ["one", "two"].iter().for_each(|text| append_everywhere(&lab, text));
@@ -81,7 +85,7 @@ fn survivor_of_a_power_failure_reports_the_entries_that_it_omits() {
 }
 
 #[test]
-fn http_and_status_show_the_lag_that_a_follower_knows() {
+fn http_and_status_show_follower_lag() {
     let mut commit = 1000;
     let node = played::Played::new(move |line| match line {
         "status" => played::say(&played::exchanged(played::STATUS_2).replace("commit=7", &format!("commit={commit}"))),
@@ -103,31 +107,31 @@ fn http_and_status_show_the_lag_that_a_follower_knows() {
 }
 
 #[test]
-fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
-    let (mut lab, log) = with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+fn node_without_valid_committed_file_needs_leader_to_read() {
+    let (mut lab, log) = start_with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
     kill_all(&mut lab);
     let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
-    let unknown = "it does not know yet which entries are committed";
+    let commit_unknown = "it does not know yet which entries are committed";
     // The last start shows that the one before it has not saved the snapshot as all that is committed.
-    for (content, why) in [
+    for (content, reason) in [
         (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
-        (Some("junk"), unknown),
-        (Some("99@999999999 00000000\n"), unknown),
-        (Some("1@1 00000000\n"), unknown),
-        (None, unknown),
+        (Some("junk"), commit_unknown),
+        (Some("99@999999999 00000000\n"), commit_unknown),
+        (Some("1@1 00000000\n"), commit_unknown),
+        (None, commit_unknown),
     ] {
         lab.kill(1);
         content.into_iter().for_each(|content| fs::write(&file, content).unwrap());
         lab.start_node(1);
-        wait_until_not_ready(&lab, 1, why);
+        wait_until_not_ready(&lab, 1, reason);
         let response = web.get(1, "/keys/a").expect(503);
-        assert!(response.error().starts_with(&format!("node_1 is not ready: {why}; ")), "{}", response.error());
+        assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
-    for whom in [&["--stale"][..], &["--node", "1"]] {
-        let output = client(&lab, &[&["--timeout", played::REFUSAL_TIMEOUT, "log"], whom].concat());
+    for target_flags in [&["--stale"][..], &["--node", "1"]] {
+        let output = client(&lab, &[&["--timeout", played::REFUSAL_TIMEOUT, "log"], target_flags].concat());
         played::gave_up(
             &output,
-            &[&format!(": not ready: {unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
+            &[&format!(": not ready: {commit_unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
         );
         assert_eq!(played::text(&output.stdout), "");
     }
@@ -138,41 +142,41 @@ fn without_a_usable_file_a_node_is_not_ready_until_it_has_a_leader() {
 
 /// First with a new disk, then with the old one that a readmission has replaced.
 #[test]
-fn a_stale_read_leaves_an_untrusted_node() {
-    let (mut lab, log) = with_data(&[]);
-    let is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
+fn stale_read_skips_untrusted_node() {
+    let (mut lab, log) = start_with_data(&[]);
+    let assert_node_1_is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
         // A node forgets a peer's refusal when it connects to that peer, and is refused again at its next message.
         let connected = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
         lab.wait_until("its connections", || connected().filter(|count| *count == peers_up));
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
         played::done(&client(lab, &["log", "--stale"]), log);
     };
-    let (own, old) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
+    let (data_dir, old_dir) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
     lab.kill(1);
-    fs::rename(&own, &old).unwrap();
+    fs::rename(&data_dir, &old_dir).unwrap();
     lab.start_node(1);
-    is_skipped(&lab, 2, &log);
+    assert_node_1_is_skipped(&lab, 2, &log);
     lab.readmit(1);
     append_everywhere(&lab, "newer");
     let log = lab.wait_for_equal_logs().join("\n") + "\n";
     played::done(&client(&lab, &["log", "--node", "1"]), &log);
 
     lab.kill(1);
-    fs::remove_dir_all(&own).and_then(|()| fs::rename(&old, &own)).unwrap();
+    fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(&old_dir, &data_dir)).unwrap();
     lab.kill(3);
     lab.start_node(1);
-    is_skipped(&lab, 1, &log);
+    assert_node_1_is_skipped(&lab, 1, &log);
 }
 
 #[test]
-fn a_stale_read_leaves_a_node_of_another_cluster() {
-    let (mut lab, log) = with_data(&[]);
-    let mut other = Lab::start(3);
-    append_everywhere(&other, "foreign");
-    kill_all(&mut other);
+fn stale_read_skips_node_of_another_cluster() {
+    let (mut lab, log) = start_with_data(&[]);
+    let mut other_cluster = Lab::start(3);
+    append_everywhere(&other_cluster, "foreign");
+    kill_all(&mut other_cluster);
     lab.kill(1);
     fs::remove_dir_all(lab.data_dir(1)).unwrap();
-    copy_folder(&other.data_dir(1), &lab.data_dir(1));
+    copy_folder(&other_cluster.data_dir(1), &lab.data_dir(1));
     lab.start_node(1);
     wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
     played::done(&client(&lab, &["log", "--stale"]), &log);
@@ -182,12 +186,12 @@ fn a_stale_read_leaves_a_node_of_another_cluster() {
 
 /// node_1 keeps its data while the two others are restored from older copies.
 #[test]
-fn a_conflicting_log_is_read_only_by_name() {
-    let (mut lab, older) = with_data(&[]);
+fn conflicting_log_is_read_only_with_node_flag() {
+    let (mut lab, old_log) = start_with_data(&[]);
     let backup = TempDir::new();
     (2..=3).for_each(|node| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string())));
     append_everywhere(&lab, "only on node_1");
-    let newer = lab.wait_for_equal_logs().join("\n") + "\n";
+    let new_log = lab.wait_for_equal_logs().join("\n") + "\n";
     kill_all(&mut lab);
     for node in 2..=3 {
         copy_folder(&backup.path().join(node.to_string()), &lab.data_dir(node));
@@ -197,8 +201,8 @@ fn a_conflicting_log_is_read_only_by_name() {
     lab.wait_for_equal_logs();
     lab.start_node(1);
     lab.wait_for_lines(1, "has a conflicting log", 1);
-    played::done(&client(&lab, &["log", "--node", "1"]), &newer);
-    played::done(&client(&lab, &["log", "--stale"]), &(older + &added));
+    played::done(&client(&lab, &["log", "--node", "1"]), &new_log);
+    played::done(&client(&lab, &["log", "--stale"]), &(old_log + &added));
     (2..=3).for_each(|node| lab.kill(node));
     played::gave_up(&client(&lab, &["--timeout", "2", "log", "--stale"]), &["conflicts with the leader's; use --node"]);
 }

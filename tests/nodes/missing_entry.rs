@@ -13,10 +13,10 @@ const NO_PRE_VOTE: [(&str, &str); 1] = [("PRE_VOTE", "off")];
 #[derive(Clone, Copy)]
 enum Damage {
     FlippedBit,
-    CutLastLine,
+    RemovedLastLine,
 }
 
-fn committed(lab: &Lab, node: usize) -> String {
+fn read_committed_file(lab: &Lab, node: usize) -> String {
     fs::read_to_string(lab.data_dir(node).join("committed")).unwrap_or_default()
 }
 
@@ -24,7 +24,7 @@ fn committed(lab: &Lab, node: usize) -> String {
 pub fn append_everywhere(lab: &Lab, text: &str) {
     lab.append(text);
     lab.wait_for_equal_logs();
-    let has_saved = |node| Some(committed(lab, node).starts_with(&format!("{} ", lab.status(node)?.last)));
+    let has_saved = |node| Some(read_committed_file(lab, node).starts_with(&format!("{} ", lab.status(node)?.last)));
     lab.wait_until("`committed` names the last entry", || {
         lab.running().into_iter().all(|node| has_saved(node) == Some(true)).then_some(())
     });
@@ -36,42 +36,42 @@ pub fn kill_all(lab: &mut Lab) {
 
 /// The entry that the node's file `committed` names.
 fn saved_entry(lab: &Lab, node: usize) -> EntryId {
-    let line = committed(lab, node);
+    let line = read_committed_file(lab, node);
     let (index, term) = line.split(' ').next().and_then(|id| id.split_once('@')).expect("an entry");
     EntryId::new(index.parse().unwrap(), term.parse().unwrap())
 }
 
 /// Damages the line with the string "precious", and removes all later batches: a busy machine may have had another
 /// election.
-fn damage(lab: &Lab, node: usize, how: Damage) {
+fn damage(lab: &Lab, node: usize, kind: Damage) {
     let path = lab.data_dir(node).join("wal.1");
     let mut log = fs::read_to_string(&path).unwrap();
-    let at = log.find("precious").expect("the string");
-    match how {
+    let offset = log.find("precious").expect("the string");
+    match kind {
         Damage::FlippedBit => {
-            log.truncate(at + log[at..].find('\n').unwrap() + 1);
-            log.replace_range(at..=at, "q");
+            log.truncate(offset + log[offset..].find('\n').unwrap() + 1);
+            log.replace_range(offset..=offset, "q");
         }
-        Damage::CutLastLine => log.truncate(log[..at].rfind('\n').unwrap() + 1),
+        Damage::RemovedLastLine => log.truncate(log[..offset].rfind('\n').unwrap() + 1),
     }
     fs::write(path, log).unwrap();
 }
 
-fn has_precious(log: &[String]) -> bool {
+fn contains_precious(log: &[String]) -> bool {
     log.iter().any(|line| line.ends_with("\"precious\""))
 }
 
-fn is_waiting(lab: &Lab, node: usize) -> bool {
+fn has_missing_entry(lab: &Lab, node: usize) -> bool {
     lab.wait_until("a status", || lab.status(node)).has_missing_entry()
 }
 
 #[test]
-fn status_names_the_node_to_start() {
+fn status_suggests_starting_node_that_has_entry() {
     let mut lab = Lab::start(3);
     append_everywhere(&lab, "precious");
     kill_all(&mut lab);
     for node in [1, 2] {
-        damage(&lab, node, Damage::CutLastLine);
+        damage(&lab, node, Damage::RemovedLastLine);
         lab.start_node(node);
     }
     let expected = "Cannot commit: no node can get a majority, because node_1 and node_2 are missing a committed entry. \
@@ -80,28 +80,28 @@ fn status_names_the_node_to_start() {
     lab.wait_until(expected, || played::text(&status()).contains(expected).then_some(()));
 }
 
-/// The `behind` nodes are down while "precious" is committed. Then all stop, and `damaged` loses it. These nodes are a
+/// The `lagging` nodes are down while "precious" is committed. Then all stop, and `damaged` loses it. These nodes are a
 /// majority, but they elect no leader until the others are back.
-fn the_entry_survives(lab: &mut Lab, damaged: usize, behind: &[usize], how: Damage) {
+fn check_committed_entry_survives(lab: &mut Lab, damaged: usize, lagging: &[usize], kind: Damage) {
     append_everywhere(lab, "first");
     lab.wait_for_trust();
-    behind.iter().for_each(|node| lab.kill(*node));
+    lagging.iter().for_each(|node| lab.kill(*node));
     append_everywhere(lab, "precious");
     kill_all(lab);
     let entry = saved_entry(lab, damaged);
-    damage(lab, damaged, how);
+    damage(lab, damaged, kind);
 
     let pre_votes = |lab: &Lab| {
-        let lines = lab.lines_with(behind[0], &format!(" to node_{damaged}"));
+        let lines = lab.lines_with(lagging[0], &format!(" to node_{damaged}"));
         lines.iter().filter(|line| line.contains("pre-vote")).count()
     };
-    let (leaders, seen, before) = (lab.leaders(), lab.events(damaged).len(), pre_votes(lab));
-    [&[damaged], behind].concat().into_iter().for_each(|node| lab.start_node(node));
+    let (leaders, old_events, old_pre_votes) = (lab.leaders(), lab.events(damaged).len(), pre_votes(lab));
+    [&[damaged], lagging].concat().into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_lines(damaged, &format!(", but {entry} is committed"), 3);
-    lab.wait_until("it asks for pre-votes", || (pre_votes(lab) > before).then_some(()));
+    lab.wait_until("it asks for pre-votes", || (pre_votes(lab) > old_pre_votes).then_some(()));
     assert_eq!(lab.leaders(), leaders, "{}", lab.story());
     let mut errors = Vec::new();
-    for event in lab.events(damaged).split_off(seen) {
+    for event in lab.events(damaged).split_off(old_events) {
         match event.fact {
             Fact::State { .. } => lab.fail(&format!("it has changed its role: {event}")),
             Fact::Error { text } => errors.push(text),
@@ -113,50 +113,50 @@ fn the_entry_survives(lab: &mut Lab, damaged: usize, behind: &[usize], how: Dama
     parts.extend(lab.others(damaged).iter().map(|node| format!("node_{node}")));
     assert!(parts.iter().all(|part| error.contains(part)), "{error}");
     let status = played::client(&[&lab.peers()], &["status"]);
-    let shown = played::text(&status.stdout);
-    assert!(shown.contains(&format!("\nnode_{damaged} is missing a committed entry")), "{shown}");
-    assert!(!shown.contains("missing-entry"), "{shown}");
+    let stdout = played::text(&status.stdout);
+    assert!(stdout.contains(&format!("\nnode_{damaged} is missing a committed entry")), "{stdout}");
+    assert!(!stdout.contains("missing-entry"), "{stdout}");
 
     let stopped: Vec<usize> = (1..=lab.size()).filter(|node| !lab.runs(*node)).collect();
     stopped.into_iter().for_each(|node| lab.start_node(node));
     lab.append("after");
-    assert!(has_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
+    assert!(contains_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
     lab.wait_for_lines(damaged, &format!("recovered committed entry {entry}"), 1);
     lab.wait_for_trust();
-    let found: Vec<Property> = lab.violations().iter().map(|violation| violation.property).collect();
-    assert!(found.contains(&Property::KeptOnDisk), "`verify` reports the loss: {found:?}");
-    assert!(!found.contains(&Property::LeaderCompleteness), "{}", lab.story());
+    let violated: Vec<Property> = lab.violations().iter().map(|violation| violation.property).collect();
+    assert!(violated.contains(&Property::KeptOnDisk), "`verify` reports the loss: {violated:?}");
+    assert!(!violated.contains(&Property::LeaderCompleteness), "{}", lab.story());
 }
 
 #[test]
-fn a_flipped_bit_loses_no_committed_entry() {
-    the_entry_survives(&mut Lab::start(3), 1, &[2], Damage::FlippedBit);
+fn flipped_bit_loses_no_committed_entry() {
+    check_committed_entry_survives(&mut Lab::start(3), 1, &[2], Damage::FlippedBit);
 }
 
 #[test]
-fn a_cut_line_loses_no_committed_entry_without_pre_vote() {
-    the_entry_survives(&mut Lab::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::CutLastLine);
+fn truncated_log_loses_no_committed_entry_without_pre_vote() {
+    check_committed_entry_survives(&mut Lab::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::RemovedLastLine);
 }
 
 #[test]
 fn five_nodes_lose_no_committed_entry() {
-    the_entry_survives(&mut Lab::start(5), 2, &[4, 5], Damage::FlippedBit);
+    check_committed_entry_survives(&mut Lab::start(5), 2, &[4, 5], Damage::FlippedBit);
 }
 
 /// Candidates that know of the readmission name the node's disk, and it skips the checks of `may_vote_in` for them.
 #[test]
-fn a_readmitted_node_waits_too() {
+fn readmitted_node_waits_for_missing_entry() {
     let mut lab = Lab::start(3);
     lab.wait_for_trust();
     lab.kill(3);
     fs::remove_dir_all(lab.data_dir(3)).unwrap();
     lab.start_node(3);
     lab.readmit(3);
-    the_entry_survives(&mut lab, 3, &[2], Damage::FlippedBit);
+    check_committed_entry_survives(&mut lab, 3, &[2], Damage::FlippedBit);
 }
 
 #[test]
-fn a_single_node_says_that_the_entry_is_lost_and_continues() {
+fn single_node_reports_lost_entry_and_continues() {
     let mut lab = Lab::start(1);
     ["first", "precious"].into_iter().for_each(|text| append_everywhere(&lab, text));
     lab.kill(1);
@@ -170,58 +170,58 @@ fn a_single_node_says_that_the_entry_is_lost_and_continues() {
 }
 
 #[test]
-fn deleting_the_file_gives_up_the_entry() {
+fn deleting_committed_file_abandons_missing_entry() {
     let mut lab = Lab::start(3);
     lab.wait_for_trust();
     lab.kill(2);
     append_everywhere(&lab, "precious");
     kill_all(&mut lab);
-    damage(&lab, 1, Damage::CutLastLine);
+    damage(&lab, 1, Damage::RemovedLastLine);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
-    assert!(is_waiting(&lab, 1));
+    assert!(has_missing_entry(&lab, 1));
     let output = played::client(&[&lab.peers()], &["--timeout", played::REFUSAL_TIMEOUT, "append", "x"]);
     played::gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
     lab.kill(1);
     fs::remove_file(lab.data_dir(1).join("committed")).unwrap();
     lab.start_node(1);
     lab.append("after");
-    assert!(!has_precious(&lab.wait_for_equal_logs()));
+    assert!(!contains_precious(&lab.wait_for_equal_logs()));
 }
 
 /// node_1 gets an older `wal.1`. The test plays a leader that sends it a part of what it lacks, and commits that part.
 #[test]
-fn a_second_restart_during_the_catch_up_still_waits() {
+fn node_keeps_waiting_after_restart_during_catch_up() {
     let mut lab = Lab::start(3);
     append_everywhere(&lab, "first");
     lab.wait_for_trust();
     kill_all(&mut lab);
     let wal = lab.data_dir(1).join("wal.1");
-    let (older, before) = (fs::read(&wal).unwrap(), saved_entry(&lab, 1));
+    let (old_wal, old_last) = (fs::read(&wal).unwrap(), saved_entry(&lab, 1));
     (1..=3).for_each(|node| lab.start_node(node));
     append_everywhere(&lab, "second");
     lab.kill(2);
     append_everywhere(&lab, "precious");
     kill_all(&mut lab);
-    let (file, entry) = (committed(&lab, 1), saved_entry(&lab, 1));
-    fs::write(&wal, older).unwrap();
+    let (committed_file, entry) = (read_committed_file(&lab, 1), saved_entry(&lab, 1));
+    fs::write(&wal, old_wal).unwrap();
 
     lab.start_node(1);
     lab.wait_for_lines(1, &format!("-> t{}: entry {entry} is committed", entry.term), 1);
     // The log of node_3 has its disk, the cluster and the entries, all in the words of the protocol.
     let log = fs::read_to_string(lab.data_dir(3).join("wal.1")).unwrap();
-    let word = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("a field");
-    let next = log.lines().rev().find_map(|line| line.split_once(&format!(" entry {}@", before.index + 1)));
-    let (index, next) = (before.index + 1, next.expect("the next entry").1);
+    let field = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("a field");
+    let next = log.lines().rev().find_map(|line| line.split_once(&format!(" entry {}@", old_last.index + 1)));
+    let (index, next) = (old_last.index + 1, next.expect("the next entry").1);
     let mut leader = lab.open(1);
-    leader.send(&format!("hello node_3 of 3 {} {}", word("disk="), word("cluster="))).unwrap();
+    leader.send(&format!("hello node_3 of 3 {} {}", field("disk="), field("cluster="))).unwrap();
     leader
         .send(&format!(
-            "append-entries term={} prev={before} commit={index} heartbeat=no round=0 entries=1 {index}@{next}",
+            "append-entries term={} prev={old_last} commit={index} heartbeat=no round=0 entries=1 {index}@{next}",
             entry.term
         ))
         .unwrap();
     lab.wait_until("it commits the part", || lab.status(1).filter(|status| status.commit == index));
-    assert_eq!(committed(&lab, 1), file);
+    assert_eq!(read_committed_file(&lab, 1), committed_file);
 
     lab.kill(1);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
@@ -229,23 +229,23 @@ fn a_second_restart_during_the_catch_up_still_waits() {
     lab.wait_for_lines(1, &format!(", but {entry} is committed"), 2);
     lab.start_node(3);
     lab.append("after");
-    assert!(has_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
+    assert!(contains_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
 }
 
 /// As after `cp -r` of running nodes: on the nodes `ahead`, the file `committed` is newer than every log.
-fn copies_form_a_cluster(size: usize, settings: &[(&str, &str)], ahead: &[usize]) {
+fn check_copies_form_cluster(size: usize, settings: &[(&str, &str)], ahead: &[usize]) {
     let mut lab = Lab::start_with(size, settings);
     append_everywhere(&lab, "first");
     lab.wait_for_trust();
     let copied = saved_entry(&lab, 1);
-    let copy =
+    let read_file =
         |lab: &Lab, node, name| (lab.data_dir(node).join(name), fs::read(lab.data_dir(node).join(name)).unwrap());
     let mut files: Vec<_> =
-        (1..=size).flat_map(|node| ["committed", "wal.1"].map(|name| copy(&lab, node, name))).collect();
+        (1..=size).flat_map(|node| ["committed", "wal.1"].map(|name| read_file(&lab, node, name))).collect();
     (1..9).for_each(|number| _ = lab.append(&format!("later {number}")));
     append_everywhere(&lab, "later 9");
     kill_all(&mut lab);
-    files.extend(ahead.iter().map(|node| copy(&lab, *node, "committed")));
+    files.extend(ahead.iter().map(|node| read_file(&lab, *node, "committed")));
     files.into_iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
 
     let entries: Vec<EntryId> = ahead.iter().map(|node| saved_entry(&lab, *node)).collect();
@@ -263,19 +263,19 @@ fn copies_form_a_cluster(size: usize, settings: &[(&str, &str)], ahead: &[usize]
 }
 
 #[test]
-fn copies_with_one_newer_file_form_a_cluster() {
-    copies_form_a_cluster(3, &[], &[2]);
+fn copies_form_cluster_if_one_committed_file_is_ahead() {
+    check_copies_form_cluster(3, &[], &[2]);
 }
 
 #[test]
-fn copies_with_all_files_newer_form_a_cluster() {
-    copies_form_a_cluster(3, &[], &[1, 2, 3]);
-    copies_form_a_cluster(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
+fn copies_form_cluster_if_all_committed_files_are_ahead() {
+    check_copies_form_cluster(3, &[], &[1, 2, 3]);
+    check_copies_form_cluster(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
 }
 
 /// Each log has the entry's id, so no peer is older. But none has the checksum.
 #[test]
-fn files_with_another_checksum_block_no_cluster() {
+fn cluster_recovers_if_all_committed_checksums_mismatch() {
     let mut lab = Lab::start(3);
     append_everywhere(&lab, "precious");
     kill_all(&mut lab);
@@ -285,36 +285,36 @@ fn files_with_another_checksum_block_no_cluster() {
         lab.wait_for_lines(node, " is missing from this node's log", 1);
     }
     append_everywhere(&lab, "after");
-    assert!(has_precious(&lab.wait_for_equal_logs()));
+    assert!(contains_precious(&lab.wait_for_equal_logs()));
 }
 
 #[test]
-fn a_new_disk_discards_the_file() {
+fn node_with_new_disk_discards_committed_file() {
     let mut lab = Lab::start(3);
     append_everywhere(&lab, "precious");
     lab.wait_for_trust();
     lab.kill(3);
     let entry = saved_entry(&lab, 3);
     fs::write(lab.data_dir(3).join("wal.1"), "").unwrap();
-    for start in 2..=3 {
+    for starts in 2..=3 {
         lab.kill(3);
         lab.start_node(3);
-        lab.wait_for_lines(3, " START ", start);
-        assert!(!is_waiting(&lab, 3), "{}", lab.story());
+        lab.wait_for_lines(3, " START ", starts);
+        assert!(!has_missing_entry(&lab, 3), "{}", lab.story());
         lab.wait_for_lines(3, &format!("committed: discarded: it names entry {entry}"), 1);
     }
     lab.readmit(3);
-    assert!(has_precious(&lab.wait_for_equal_logs()));
+    assert!(contains_precious(&lab.wait_for_equal_logs()));
     assert_eq!(lab.lines_with(3, "committed: discarded").len(), 1, "{}", lab.story());
 }
 
 #[test]
-fn damaged_file_starts_no_wait() {
+fn node_ignores_corrupt_committed_file() {
     let mut lab = Lab::start(3);
     append_everywhere(&lab, "precious");
     lab.wait_for_trust();
     kill_all(&mut lab);
-    fs::write(lab.data_dir(1).join("committed"), format!("9{}", &committed(&lab, 1)[1..])).unwrap();
+    fs::write(lab.data_dir(1).join("committed"), format!("9{}", &read_committed_file(&lab, 1)[1..])).unwrap();
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     append_everywhere(&lab, "after");
     lab.wait_for_lines(1, "committed: ignored: wrong checksum", 1);
@@ -322,14 +322,16 @@ fn damaged_file_starts_no_wait() {
 }
 
 #[test]
-fn unwritable_file_is_reported_once_and_retried() {
+fn unwritable_committed_file_is_reported_once_and_retried() {
     let mut lab = Lab::prepare(1, &[]);
     let path = lab.data_dir(1).join("committed");
     fs::create_dir_all(&path).unwrap();
     lab.start_node(1);
     let [.., last] = ["one", "two", "three"].map(|text| lab.append(text));
     fs::remove_dir(&path).unwrap();
-    lab.wait_until("the file is written", || committed(&lab, 1).starts_with(&format!("{last} ")).then_some(()));
+    lab.wait_until("the file is written", || {
+        read_committed_file(&lab, 1).starts_with(&format!("{last} ")).then_some(())
+    });
     lab.wait_for_lines(1, "three", 1);
     let errors = lab.lines_with(1, " ERROR ");
     assert!(matches!(&errors[..], [line] if line.contains("committed: cannot open the file")), "{errors:?}");

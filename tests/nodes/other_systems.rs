@@ -13,17 +13,17 @@ use crate::common::terminal::Terminal;
 use crate::common::{CALM, Lab, PATIENCE, PATIENT, TempDir, clean_command, free_ports, preload, started_by};
 
 /// An imitated system.
-struct System {
+struct ImitatedSystem {
     /// The behaviours to imitate, separated by commas.
     behaviours: &'static str,
     dir: TempDir,
 }
 
-impl System {
-    fn new(behaviours: &'static str) -> System {
+impl ImitatedSystem {
+    fn new(behaviours: &'static str) -> ImitatedSystem {
         let dir = TempDir::new();
         preload("other_systems", &dir.path().join("preload.so"));
-        System { behaviours, dir }
+        ImitatedSystem { behaviours, dir }
     }
 
     fn apply(&self, mut command: Command) -> Command {
@@ -40,7 +40,7 @@ impl System {
         self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
     }
 
-    fn lab(&self) -> Lab {
+    fn start_cluster(&self) -> Lab {
         let mut lab = Lab::prepare(3, &CALM);
         for node in 1..=3 {
             lab.start_as(node, self.apply(started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(node))));
@@ -58,14 +58,14 @@ impl System {
 }
 
 /// A running `client cluster` of one node, whose output goes to a file.
-struct Cluster(Child, TempDir);
+struct ClusterProcess(Child, TempDir);
 
-impl Cluster {
-    fn start(mut client: Command) -> Cluster {
+impl ClusterProcess {
+    fn start(mut client: Command) -> ClusterProcess {
         let (dir, port) = (TempDir::new(), free_ports(2));
         client.args(["cluster", "1", &format!("--base-port={port}"), &format!("--http-base={}", port + 1)]);
         client.stdin(Stdio::piped()).stdout(File::create(dir.path().join("output")).unwrap());
-        Cluster(client.spawn().unwrap(), dir)
+        ClusterProcess(client.spawn().unwrap(), dir)
     }
 
     fn type_line(&mut self, line: &str) {
@@ -86,7 +86,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for ClusterProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -95,10 +95,10 @@ impl Drop for Cluster {
 
 /// Windows cannot open a socket without `SystemRoot`.
 #[test]
-fn the_nodes_of_client_cluster_inherit_all_variables_except_their_settings() {
+fn client_cluster_nodes_inherit_env_except_node_settings() {
     let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
     client.env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
-    let cluster = Cluster::start(client);
+    let cluster = ClusterProcess::start(client);
     cluster.wait_for("START      node_1 of 1");
     let line = cluster.wait_for("node_1 runs at");
     let environment = fs::read_to_string(format!("/proc/{}/environ", line.rsplit(' ').next().unwrap()));
@@ -106,9 +106,9 @@ fn the_nodes_of_client_cluster_inherit_all_variables_except_their_settings() {
 }
 
 #[test]
-fn on_windows_client_cluster_continues_after_its_last_node_is_stopped() {
-    let windows = System::new("windows");
-    let mut cluster = Cluster::start(windows.client());
+fn windows_client_cluster_outlives_its_last_node() {
+    let windows = ImitatedSystem::new("windows");
+    let mut cluster = ClusterProcess::start(windows.client());
     cluster.wait_for("START");
     cluster.type_line("stop 1");
     cluster.wait_for("node_1 has exited (exit status: 1)");
@@ -117,9 +117,9 @@ fn on_windows_client_cluster_continues_after_its_last_node_is_stopped() {
 }
 
 #[test]
-fn on_windows_a_stopped_node_is_reported_as_refusing() {
-    let windows = System::new("windows,slow-refusal");
-    let mut lab = windows.lab();
+fn windows_stopped_node_is_reported_as_connection_refused() {
+    let windows = ImitatedSystem::new("windows,slow-refusal");
+    let mut lab = windows.start_cluster();
     lab.kill(3);
     assert!(windows.run(&lab, &["status"]).contains("connection refused"));
     let offline = lab.wait_until("node_3 is offline", || lab.lines_with(1, "node_3 offline").pop());
@@ -127,8 +127,8 @@ fn on_windows_a_stopped_node_is_reported_as_refusing() {
 }
 
 #[test]
-fn name_with_only_an_ipv6_address_is_reported() {
-    let (system, mut lab) = (System::new("ipv6-only"), Lab::prepare(1, &CALM));
+fn ipv6_only_host_name_is_reported() {
+    let (system, mut lab) = (ImitatedSystem::new("ipv6-only"), Lab::prepare(1, &CALM));
     let port = lab.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
@@ -140,8 +140,8 @@ fn name_with_only_an_ipv6_address_is_reported() {
 
 /// The client searches for another node after each "not ready", long before a refusal arrives.
 #[test]
-fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {
-    let windows = System::new("windows,slow-refusal");
+fn windows_client_lists_stopped_nodes_despite_unready_node() {
+    let windows = ImitatedSystem::new("windows,slow-refusal");
     let mut lab = Lab::prepare(3, &CALM);
     lab.start_node(1);
     let output = windows.client().env("CLUSTER", lab.peers()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
@@ -151,18 +151,18 @@ fn on_windows_a_node_that_is_not_ready_does_not_hide_the_stopped_ones() {
 /// The story crashes all three nodes, which restart after 1 s. It finds them up to 2 s later, and only then stops
 /// their timers, so the election timeout must be longer.
 #[test]
-fn on_windows_a_live_story_notices_its_crashes() {
+fn windows_live_scenario_detects_crashed_nodes() {
     let lab = Lab::start_with(3, &PATIENT);
     lab.wait_for_leader();
     let timers = ["--election-timeout-ms", PATIENT[0].1, "--heartbeat-interval-ms", PATIENT[1].1];
-    System::new("windows,slow-refusal")
+    ImitatedSystem::new("windows,slow-refusal")
         .run(&lab, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
 }
 
 #[test]
-fn on_windows_a_frozen_peer_is_reported_as_lost() {
-    let windows = System::new("windows");
-    let lab = windows.lab();
+fn windows_frozen_peer_is_reported_as_lost() {
+    let windows = ImitatedSystem::new("windows");
+    let lab = windows.start_cluster();
     let leader = lab.wait_for_leader();
     let frozen = lab.others(leader)[0];
     lab.pause(frozen);
@@ -173,9 +173,9 @@ fn on_windows_a_frozen_peer_is_reported_as_lost() {
 }
 
 #[test]
-fn on_windows_no_socket_is_used_after_a_timeout() {
-    let windows = System::new("windows");
-    let lab = windows.lab();
+fn windows_socket_is_never_used_after_timeout() {
+    let windows = ImitatedSystem::new("windows");
+    let lab = windows.start_cluster();
     // The client waits for a reply, which takes longer than its poll interval.
     let leader = lab.wait_for_leader();
     for node in lab.others(leader) {
@@ -190,17 +190,17 @@ fn on_windows_no_socket_is_used_after_a_timeout() {
     let mut connection = lab.open(lab.wait_for_leader());
     connection.send(&"log\n".repeat(200)).unwrap();
     thread::sleep(Duration::from_millis(1500));
-    let mut copies = 0;
-    while copies < 200 {
+    let mut replies = 0;
+    while replies < 200 {
         let line = connection.line().unwrap();
-        assert!(!line.is_empty(), "closed after {copies} replies\n{}", lab.story());
-        copies += usize::from(line.contains(&long));
+        assert!(!line.is_empty(), "closed after {replies} replies\n{}", lab.story());
+        replies += usize::from(line.contains(&long));
     }
 }
 
 #[test]
-fn on_windows_two_commands_do_not_write_one_file() {
-    let windows = System::new("windows");
+fn windows_client_refuses_to_write_locked_file() {
+    let windows = ImitatedSystem::new("windows");
     let page = windows.dir.path().join("run.html");
     let other_writer = File::create(&page).unwrap();
     other_writer.lock().unwrap();
@@ -209,23 +209,23 @@ fn on_windows_two_commands_do_not_write_one_file() {
 }
 
 #[test]
-fn on_windows_a_directory_of_logs_is_reported_as_a_directory() {
-    let windows = System::new("windows,no-open-directory");
+fn windows_verify_reports_directory_argument() {
+    let windows = ImitatedSystem::new("windows,no-open-directory");
     let output = windows.client().arg("verify").arg(windows.dir.path()).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("is a directory; pass the files in it"), "{output:?}");
 }
 
 #[test]
-fn on_macos_a_failed_socket_option_does_not_hide_the_reply() {
-    let macos = System::new("macos");
-    let lab = macos.lab();
+fn macos_failed_socket_option_does_not_lose_reply() {
+    let macos = ImitatedSystem::new("macos");
+    let lab = macos.start_cluster();
     assert!(macos.run(&lab, &["append", "hello"]).ends_with("\"hello\"\n"));
 }
 
 /// The classic Windows console sets neither variable, and prints escape codes as text.
 #[test]
 #[ignore = "needs python3"]
-fn escape_codes_need_term_or_wt_session() {
+fn escape_codes_require_term_or_wt_session() {
     for (variable, has_codes) in [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)] {
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::common::played::*;
 
 #[test]
-fn the_leader_is_asked_at_the_place_that_the_list_has_for_it() {
+fn client_reaches_leader_at_configured_address() {
     let leader = leader();
     let follower = Played::with(&exchanged(STATUS_2), |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
@@ -19,23 +19,27 @@ fn the_leader_is_asked_at_the_place_that_the_list_has_for_it() {
     });
     let output = client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
     done(&output, "ok 2@1 \"SET 5\"\nok 3@1 \"say \\\"x\\\"\"\n");
-    let asked = [r#"append 4-00000000000000aa 1 "SET 5""#, r#"append 4-00000000000000aa 2 "say \"x\"""#];
-    assert_eq!(leader.appends(), asked);
+    let expected_requests = [r#"append 4-00000000000000aa 1 "SET 5""#, r#"append 4-00000000000000aa 2 "say \"x\"""#];
+    assert_eq!(leader.appends(), expected_requests);
     assert!(follower.heard().iter().all(|line| line == "status"), "{:?}", follower.heard());
 }
 
 #[test]
-fn an_election_in_the_middle_is_waited_for() {
-    let (mut appends, mut looks) = (0, 0);
+fn append_waits_for_election_and_retries() {
+    let (mut appends, mut status_requests) = (0, 0);
     let node = Played::new(move |line| {
         if line == "session" {
             return Reply::Say(SESSION.to_string());
         }
         if line == "status" {
             // While there is no leader the client only looks, and leaves no request in the node's log.
-            looks += 1;
-            let leads = exchanged(STATUS_1);
-            return say(&if looks > 3 { leads } else { STATUS_2.replace("leader=node_1", "leader=none") });
+            status_requests += 1;
+            let leader_status = exchanged(STATUS_1);
+            return say(&if status_requests > 3 {
+                leader_status
+            } else {
+                STATUS_2.replace("leader=node_1", "leader=none")
+            });
         }
         appends += 1;
         match appends {
@@ -51,7 +55,7 @@ fn an_election_in_the_middle_is_waited_for() {
 }
 
 #[test]
-fn a_node_that_never_answers_is_left_and_the_string_keeps_its_number() {
+fn append_leaves_silent_node_and_keeps_sequence_number() {
     let silent =
         Played::with(STATUS_1, |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { Reply::Hang });
     let leader = leader();
@@ -60,7 +64,7 @@ fn a_node_that_never_answers_is_left_and_the_string_keeps_its_number() {
 }
 
 #[test]
-fn a_session_that_expires_before_anything_was_sent_is_replaced() {
+fn session_expired_before_first_write_is_replaced() {
     let mut sessions = 0;
     let node = Played::with(STATUS_1, move |line| {
         if line == "session" {
@@ -75,7 +79,7 @@ fn a_session_that_expires_before_anything_was_sent_is_replaced() {
 
 /// A thousand others have come while it was idle. Nothing of the next line was sent, so a new session is safe.
 #[test]
-fn a_session_that_expires_between_two_lines_is_replaced_too() {
+fn session_expired_between_input_lines_is_replaced() {
     let mut sessions = 0;
     let node = Played::with(STATUS_1, move |line| match line.split(' ').nth(2) {
         None if line == "log from=2" => say("2@1 \"one\"\nend next=3 commit=2"),
@@ -87,20 +91,20 @@ fn a_session_that_expires_between_two_lines_is_replaced_too() {
         _ => say("ok 2@1"),
     });
     let mut command = command(&[&node.address], &["append", "-"]);
-    let mut running = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut input, output) = (running.stdin.take().unwrap(), running.stdout.take().unwrap());
-    let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut input, stdout) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());
+    let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
     for text in ["one", "two"] {
         writeln!(input, "{text}").unwrap();
         assert_eq!(lines.next(), Some(format!("ok 2@1 \"{text}\"")));
     }
     drop(input);
-    let said = running.wait_with_output().unwrap();
-    assert!(text(&said.stderr).contains("+1\n"), "the new session goes on after the first line: {said:?}");
+    let output = process.wait_with_output().unwrap();
+    assert!(text(&output.stderr).contains("+1\n"), "the new session goes on after the first line: {output:?}");
 }
 
 #[test]
-fn a_session_that_was_born_at_a_node_that_lags_is_replaced_too() {
+fn expired_session_from_lagging_node_is_replaced() {
     let leader = Played::new(|line| match line {
         "session" => Reply::Say(SESSION.to_string()),
         "status" => say(&exchanged(STATUS_1)),
@@ -118,7 +122,7 @@ fn a_session_that_was_born_at_a_node_that_lags_is_replaced_too() {
 }
 
 #[test]
-fn a_session_that_expires_after_the_string_was_sent_is_shown_honestly() {
+fn session_expired_after_send_reports_unknown_outcome() {
     let mut sent = 0;
     let node = Played::with(STATUS_1, move |line| {
         if line == "session" {
@@ -132,7 +136,7 @@ fn a_session_that_expires_after_the_string_was_sent_is_shown_honestly() {
 }
 
 #[test]
-fn giving_up_says_whether_the_string_may_still_be_committed() {
+fn timeout_error_states_whether_append_may_still_commit() {
     let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"]);
     let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     gave_up(&output, &parts);
@@ -157,63 +161,63 @@ fn giving_up_says_whether_the_string_may_still_be_committed() {
 }
 
 #[test]
-fn lines_of_standard_input_are_sent_in_one_session() {
+fn stdin_lines_are_sent_in_one_session() {
     let leader = leader();
-    let mut running =
+    let mut process =
         command(&[&leader.address], &["append", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let lines: String = (1..=300).map(|n| format!("line {n}\n")).collect();
-    running.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
-    let output = running.wait_with_output().unwrap();
-    let printed: String = (1..=300).map(|n| format!("ok {}@1 \"line {n}\"\n", n + 1)).collect();
-    done(&output, &printed);
-    let asked: Vec<_> = (1..=300).map(|n| format!("append 4-00000000000000aa {n} \"line {n}\"")).collect();
-    assert_eq!(leader.appends(), asked);
+    process.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
+    let output = process.wait_with_output().unwrap();
+    let expected_stdout: String = (1..=300).map(|n| format!("ok {}@1 \"line {n}\"\n", n + 1)).collect();
+    done(&output, &expected_stdout);
+    let expected_requests: Vec<_> = (1..=300).map(|n| format!("append 4-00000000000000aa {n} \"line {n}\"")).collect();
+    assert_eq!(leader.appends(), expected_requests);
 }
 
 #[test]
-fn what_was_in_flight_is_sent_again_in_order_after_a_lost_connection() {
-    let (mut sessions, mut next) = (0, 1);
-    let mut answered = 0;
+fn in_flight_appends_are_resent_in_order_after_disconnect() {
+    let (mut sessions, mut next_seq) = (0, 1);
+    let mut requests = 0;
     let node = Played::with(STATUS_1, move |line| {
         if line == "session" {
             sessions += 1;
             return say(&format!("session {sessions}-00000000000000aa"));
         }
-        answered += 1;
-        if answered == 10 {
+        requests += 1;
+        if requests == 10 {
             return Reply::Close;
         }
         let seq: u64 = line.split(' ').nth(2).unwrap().parse().unwrap();
         // As the store does: the next number is applied, a repeated one is answered from memory.
-        assert!(seq <= next, "a gap: {line}");
-        next = next.max(seq + 1);
+        assert!(seq <= next_seq, "a gap: {line}");
+        next_seq = next_seq.max(seq + 1);
         say(&format!("ok {}@1", seq + 1))
     });
     let texts: Vec<String> = (1..=20).map(|n| format!("t{n}")).collect();
     let arguments: Vec<&str> = ["append"].into_iter().chain(texts.iter().map(String::as_str)).collect();
-    let printed: String = (1..=20).map(|n| format!("ok {}@1 \"t{n}\"\n", n + 1)).collect();
-    done(&client(&[&node.address], &arguments), &printed);
+    let expected_stdout: String = (1..=20).map(|n| format!("ok {}@1 \"t{n}\"\n", n + 1)).collect();
+    done(&client(&[&node.address], &arguments), &expected_stdout);
 }
 
 #[test]
-fn a_bad_line_of_standard_input_is_named_and_what_came_before_is_appended() {
+fn invalid_stdin_line_is_reported_after_earlier_appends() {
     let leader = leader();
-    let mut running = command(&[&leader.address], &["append", "-"])
+    let mut process = command(&[&leader.address], &["append", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    running.stdin.take().unwrap().write_all(b"good\n\xff\nnever\n").unwrap();
-    let output = running.wait_with_output().unwrap();
-    let [_resume, wrong] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else { panic!("{output:?}") };
-    assert!(wrong.contains("standard input, line 2: expected UTF-8"), "{wrong}");
+    process.stdin.take().unwrap().write_all(b"good\n\xff\nnever\n").unwrap();
+    let output = process.wait_with_output().unwrap();
+    let [_resume_hint, error] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else { panic!("{output:?}") };
+    assert!(error.contains("standard input, line 2: expected UTF-8"), "{error}");
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(text(&output.stdout), "ok 2@1 \"good\"\n");
 }
 
 #[test]
-fn a_bad_line_of_standard_input_is_a_failure_even_if_nobody_reads_the_answers() {
+fn invalid_stdin_line_fails_even_if_stdout_is_closed() {
     let leader = Played::with(STATUS_1, |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
         _ => {
@@ -222,23 +226,23 @@ fn a_bad_line_of_standard_input_is_a_failure_even_if_nobody_reads_the_answers() 
         }
     });
     let mut command = command(&[&leader.address], &["append", "-"]);
-    let mut running = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    drop(running.stdout.take());
-    running.stdin.take().unwrap().write_all(b"good\n\xff\n").unwrap();
+    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    drop(process.stdout.take());
+    process.stdin.take().unwrap().write_all(b"good\n\xff\n").unwrap();
     // The output depends on whether the second line was read before the first answer came.
-    let output = running.wait_with_output().unwrap();
-    let shown = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{shown}");
-    assert!(shown.contains("line 2: expected UTF-8") || shown.contains("standard output was closed"), "{shown}");
+    let output = process.wait_with_output().unwrap();
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("line 2: expected UTF-8") || stderr.contains("standard output was closed"), "{stderr}");
 }
 
 #[test]
-fn the_log_comes_in_pages_and_goes_on_at_the_next_leader() {
+fn paged_log_read_resumes_after_disconnect() {
     let follower = Played::with(&exchanged(STATUS_2), |_| say("redirect node_2 node_2.invalid:1234"));
-    let mut asked = 0;
+    let mut requests = 0;
     let leader = Played::with(&exchanged(STATUS_1), move |line| {
-        asked += 1;
-        match (line, asked) {
+        requests += 1;
+        match (line, requests) {
             ("log", _) => say("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
             // Half a page, then silence: no part of it may be printed twice.
             ("log from=4", 2) => Reply::Close,
@@ -252,7 +256,7 @@ fn the_log_comes_in_pages_and_goes_on_at_the_next_leader() {
 }
 
 #[test]
-fn the_log_of_one_node_is_asked_of_that_node() {
+fn log_with_node_flag_reads_that_nodes_local_copy() {
     let node = Played::new(|line| match line {
         "status" => say(STATUS_2),
         "log from=3 local" => say("3@1 \"b\"\nend next=4 commit=3"),
@@ -260,46 +264,46 @@ fn the_log_of_one_node_is_asked_of_that_node() {
     });
     let output = client(&[&nobody(), &node.address], &["log", "--node", "2", "--from", "3"]);
     done(&output, "3@1 \"b\"\n");
-    let whose = "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n\
+    let expected_stderr = "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n\
          -- it is at least 4 entries behind: index 7 is committed\n";
-    assert_eq!(text(&output.stderr), whose);
-    let gone = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
-    gave_up(&gone, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
+    assert_eq!(text(&output.stderr), expected_stderr);
+    let dead_node_output = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
+    gave_up(&dead_node_output, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
 }
 
 #[test]
-fn a_reader_that_has_gone_is_a_normal_end() {
+fn log_exits_successfully_if_stdout_is_closed() {
     let page: String = (2..900).map(|n| format!("{n}@1 \"{}\"\n", "x".repeat(500))).collect();
     let node = Played::with(STATUS_1, move |_| say(&format!("{page}end next=900 commit=899")));
-    let mut running =
+    let mut process =
         command(&[&node.address], &["log"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut first = String::new();
-    BufReader::new(running.stdout.take().unwrap()).read_line(&mut first).unwrap();
+    BufReader::new(process.stdout.take().unwrap()).read_line(&mut first).unwrap();
     assert!(first.starts_with("2@1 "));
-    let output = running.wait_with_output().unwrap();
+    let output = process.wait_with_output().unwrap();
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
 }
 
 #[test]
-fn status_keeps_the_row_of_a_dead_node() {
-    let (one, two) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
-    let places = [one.address.as_str(), &two.address, &nobody()];
-    let speed = "node_1: 20 entries/s, 10.0 entries per sync, 75 bytes sent per entry, longest queue 6\n";
+fn status_shows_row_for_dead_node() {
+    let (node_1, node_2) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
+    let addresses = [node_1.address.as_str(), &node_2.address, &nobody()];
+    let throughput = "node_1: 20 entries/s, 10.0 entries per sync, 75 bytes sent per entry, longest queue 6\n";
     let table = "node    role      term  leader  last  commit  applied  lag  snapshot  peers up\n\
                  node_1  leader    3     node_1  7@3   7       7        0    -         1 of 2\n\
                  node_2  follower  3     node_1  7@3   6       5        2    3@1       1 of 2\n\
                  node_3  down      -     -       -     -       -        -    -         connection refused\n";
-    let output = client(&places, &["status"]);
-    done(&output, &format!("{table}{speed}"));
+    let output = client(&addresses, &["status"]);
+    done(&output, &format!("{table}{throughput}"));
     // Without any snapshot there is no column for it.
     done(
-        &client(&[&one.address], &["status"]),
+        &client(&[&node_1.address], &["status"]),
         &format!(
             "node    role    term  leader  last  commit  applied  lag  peers up\n\
-             node_1  leader  3     node_1  7@3   7       7        0    1 of 2\n{speed}"
+             node_1  leader  3     node_1  7@3   7       7        0    1 of 2\n{throughput}"
         ),
     );
-    let json = client(&places, &["status", "--json"]);
+    let json = client(&addresses, &["status", "--json"]);
     let json = text(&json.stdout);
     for part in [
         r#"{"node":"node_1","up":true,"role":"leader","term":3,"leader":"node_1","last_index":7,"#,
@@ -316,50 +320,50 @@ fn status_keeps_the_row_of_a_dead_node() {
 }
 
 #[test]
-fn status_without_any_node_is_a_failure_with_its_rows() {
-    let places = [nobody(), nobody()];
-    let output = client(&[&places[0], &places[1]], &["status"]);
+fn status_fails_but_prints_rows_if_all_nodes_are_down() {
+    let addresses = [nobody(), nobody()];
+    let output = client(&[&addresses[0], &addresses[1]], &["status"]);
     failed(&output, 1, &["no node answered", "\nhelp: no node is reachable"]);
     assert_eq!(text(&output.stdout).matches("down").count(), 2);
 }
 
 /// It runs, so the fix is not to start it.
 #[test]
-fn a_node_without_a_free_connection_is_not_called_dead() {
-    let full = Played::new(|_| say("error too-many-connections all places are taken"));
-    for words in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
-        let output = client(&[&full.address], &[&["--timeout", "0.5"], words].concat());
+fn node_at_connection_limit_is_not_reported_as_down() {
+    let full_node = Played::new(|_| say("error too-many-connections all places are taken"));
+    for arguments in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
+        let output = client(&[&full_node.address], &[&["--timeout", "0.5"], arguments].concat());
         gave_up(&output, &["help: too many clients are connected"]);
         assert!(!text(&output.stderr).contains("start"), "{output:?}");
     }
-    let rows = client(&[&full.address], &["status"]);
-    failed(&rows, 1, &["\nhelp: too many clients are connected"]);
-    assert!(text(&rows.stdout).contains("\nnode_1  busy"), "{rows:?}");
+    let status = client(&[&full_node.address], &["status"]);
+    failed(&status, 1, &["\nhelp: too many clients are connected"]);
+    assert!(text(&status.stdout).contains("\nnode_1  busy"), "{status:?}");
 }
 
 #[test]
-fn watch_prints_log_lines_and_reports_a_lost_node() {
+fn watch_prints_log_lines_and_reports_lost_node() {
     let line = "12:00:00.002 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1";
-    let mut times = 0;
+    let mut requests = 0;
     let node = Played::new(move |_| {
-        times += 1;
-        if times > 2 { Reply::Hang } else { say(&format!("ok watching node_2\n{line}")) }
+        requests += 1;
+        if requests > 2 { Reply::Hang } else { say(&format!("ok watching node_2\n{line}")) }
     });
     // It prints its lines and then nothing; the end of the test cuts the connection. So this checks the first lines.
-    let mut running =
+    let mut process =
         command(&[&nobody(), &node.address], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut printed = String::new();
-    BufReader::new(running.stdout.take().unwrap()).read_line(&mut printed).unwrap();
-    let mut shown = String::new();
-    BufReader::new(running.stderr.take().unwrap()).read_line(&mut shown).unwrap();
-    running.kill().unwrap();
-    running.wait().unwrap();
-    assert_eq!(printed, format!("{line}\n"));
-    assert!(shown.starts_with("-- node_1 is lost: connection refused (127.0.0.1:"), "{shown}");
+    let mut stdout = String::new();
+    BufReader::new(process.stdout.take().unwrap()).read_line(&mut stdout).unwrap();
+    let mut stderr = String::new();
+    BufReader::new(process.stderr.take().unwrap()).read_line(&mut stderr).unwrap();
+    process.kill().unwrap();
+    process.wait().unwrap();
+    assert_eq!(stdout, format!("{line}\n"));
+    assert!(stderr.starts_with("-- node_1 is lost: connection refused (127.0.0.1:"), "{stderr}");
 }
 
 #[test]
-fn wrong_usage_is_one_line_and_exit_code_2() {
+fn usage_error_prints_one_line_and_exits_with_2() {
     #[cfg(unix)] // a command line on Windows has at most 32,767 characters
     let long = "x".repeat(65_537);
     for (arguments, parts) in [
@@ -393,14 +397,14 @@ fn wrong_usage_is_one_line_and_exit_code_2() {
 }
 
 #[test]
-fn a_command_that_needs_no_cluster_does_not_read_it() {
+fn offline_command_ignores_invalid_cluster_variable() {
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
     assert_eq!(client(&["foo"], &["verify", log]).status.code(), Some(0));
     failed(&client(&["foo"], &["--cluster", "foo", "verify", log]), 2, &["--cluster: expected host:port"]);
 }
 
 #[test]
-fn the_first_help_page_fits_a_terminal_and_leads_to_all_commands() {
+fn short_help_fits_terminal_and_points_to_all_commands() {
     let help = |args: &[&str]| {
         let output = client(&["127.0.0.1:1"], args);
         assert_eq!(output.status.code(), Some(0), "{args:?}");
@@ -410,19 +414,19 @@ fn the_first_help_page_fits_a_terminal_and_leads_to_all_commands() {
         let rows = page.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         rows.filter(|name| name.starts_with(char::is_lowercase)).map(str::to_string).collect()
     };
-    let first = help(&["--help"]);
-    assert_eq!(commands(&first), ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]);
+    let short_help = help(&["--help"]);
+    assert_eq!(commands(&short_help), ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]);
     // The command above the page and the prompt below it take two more rows.
-    assert!(first.lines().count() <= 22 && first.contains("`client help all`"), "{first}");
-    let all = commands(&help(&["help", "all"]));
-    assert_eq!(all.len(), 22, "{all:?}");
-    for name in &all {
+    assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
+    let all_commands = commands(&help(&["help", "all"]));
+    assert_eq!(all_commands.len(), 22, "{all_commands:?}");
+    for name in &all_commands {
         assert!(help(&["help", name]).starts_with(&format!("Usage: client {name}")), "{name}");
     }
 }
 
 #[test]
-fn a_usage_error_names_the_help_of_its_command_and_no_obsolete_option() {
+fn usage_error_points_to_help_and_omits_obsolete_options() {
     let error = |args: &[&str]| text(&client(&["127.0.0.1:1"], args).stderr).to_string();
     assert!(error(&["shout"]).ends_with("(see client help all)\n"));
     assert!(error(&["get"]).ends_with("(see client get --help)\n"));
@@ -433,16 +437,16 @@ fn a_usage_error_names_the_help_of_its_command_and_no_obsolete_option() {
 
 /// A frozen node accepts a connection and says nothing. The others are healed meanwhile.
 #[test]
-fn a_frozen_node_holds_up_no_order_for_another() {
-    let ((ordered, order), (met, meeting)) = (channel(), channel());
+fn frozen_node_does_not_delay_healing_of_other_nodes() {
+    let ((request_sender, request_receiver), (result_sender, result_receiver)) = (channel(), channel());
     let healthy = Played::with(STATUS_1, move |line| {
-        let _ = ordered.send(line.to_string());
+        let _ = request_sender.send(line.to_string());
         say("ok fault")
     });
     let frozen = Played::new(move |_| {
-        let _ = met.send(order.recv_timeout(Duration::from_secs(2)));
+        let _ = result_sender.send(request_receiver.recv_timeout(Duration::from_secs(2)));
         Reply::Close
     });
     client(&[&healthy.address, &frozen.address], &["heal"]);
-    assert_eq!(meeting.recv(), Ok(Ok("fault heal".to_string())));
+    assert_eq!(result_receiver.recv(), Ok(Ok("fault heal".to_string())));
 }

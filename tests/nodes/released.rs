@@ -10,20 +10,20 @@ use std::thread;
 
 use crate::common::{Lab, copy_folder};
 
-fn released() -> PathBuf {
+fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
-fn folders(path: &Path) -> Vec<PathBuf> {
+fn subdirs(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect()
 }
 
 /// Three nodes with copies of the folder's data.
-fn revived(folder: &Path) -> Lab {
+fn start_from_fixture(fixture: &Path) -> Lab {
     let mut lab = Lab::prepare(3, &[]);
     for node in 1..=3 {
-        copy_folder(&folder.join(format!("node_{node}")), &lab.data_dir(node));
+        copy_folder(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
         lab.start_node(node);
     }
     lab.elect();
@@ -31,13 +31,13 @@ fn revived(folder: &Path) -> Lab {
 }
 
 /// All keys but the lab's log with their strings, a line each, as this node has them.
-fn lists(lab: &Lab, node: usize) -> Vec<String> {
-    let ask = |line: &str| lab.ask(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
-    let keys = ask("keys local").into_iter().filter_map(|line| {
+fn key_value_lines(lab: &Lab, node: usize) -> Vec<String> {
+    let request = |line: &str| lab.ask(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
+    let keys = request("keys local").into_iter().filter_map(|line| {
         let (key, _) = line.strip_prefix("key ")?.rsplit_once(" values=")?;
         (key != "\"log\"").then(|| key.to_owned())
     });
-    let values = |key: &String| ask(&format!("get {key} local")).into_iter();
+    let values = |key: &String| request(&format!("get {key} local")).into_iter();
     let line = |key: String| {
         let values: Vec<_> = values(&key).filter_map(|line| Some(line.strip_prefix("value ")?.to_owned())).collect();
         [vec![key], values].concat().join(" ")
@@ -45,83 +45,86 @@ fn lists(lab: &Lab, node: usize) -> Vec<String> {
     keys.map(line).collect()
 }
 
-fn text(folder: &Path, name: &str) -> Vec<String> {
-    let text = fs::read_to_string(folder.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
+fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
+    let text = fs::read_to_string(fixture.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
     text.lines().map(str::to_owned).collect()
 }
 
 /// All nodes hold what the folder says, and the strings that were added since.
-fn holds_all(lab: &Lab, folder: &Path, added: &[String]) {
+fn assert_has_fixture_data(lab: &Lab, fixture: &Path, added: &[String]) {
     let log = lab.wait_for_equal_logs();
-    assert!(log == [text(folder, "log.txt"), added.to_vec()].concat(), "{}: {log:#?}", folder.display());
+    assert!(log == [read_lines(fixture, "log.txt"), added.to_vec()].concat(), "{}: {log:#?}", fixture.display());
     for node in 1..=3 {
-        assert_eq!(lists(lab, node), text(folder, "lists.txt"), "{}, node {node}", folder.display());
+        assert_eq!(key_value_lines(lab, node), read_lines(fixture, "lists.txt"), "{}, node {node}", fixture.display());
     }
 }
 
-fn opens_whole(folder: &Path) {
-    let mut lab = revived(folder);
+fn check_fixture_opens(fixture: &Path) {
+    let mut lab = start_from_fixture(fixture);
     let mut added = Vec::new();
     for text in ["of today", "after a kill"] {
         added.push(format!("{} \"{text}\"", lab.append(text)));
-        holds_all(&lab, folder, &added);
+        assert_has_fixture_data(&lab, fixture, &added);
         (1..=3).for_each(|node| lab.kill(node));
         (1..=3).for_each(|node| lab.start_node(node));
         lab.elect();
     }
-    let retry = text(folder, "retry.txt");
+    let retry = read_lines(fixture, "retry.txt");
     let leader = lab.wait_for_leader();
     lab.wait_until("the old answer to an old request", || {
         (lab.ask(leader, &retry[0]).ok()? == retry[1..]).then_some(())
     });
-    holds_all(&lab, folder, &added);
+    assert_has_fixture_data(&lab, fixture, &added);
     lab.wait_for_trust();
     lab.judge();
 }
 
-/// Writes what a client of the lab may write, and kills all nodes. With `lost`, a node loses its disk and is
+/// Writes what a client of the lab may write, and kills all nodes. With `lose_disk`, a node loses its disk and is
 /// readmitted.
-fn store(folder: &Path, settings: &[(&str, &str)], lost: bool) {
+fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     let mut lab = Lab::start_with(3, settings);
     let session = lab.ask(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
-    let ask = |lab: &Lab, request: &str| {
+    let write = |lab: &Lab, request: &str| {
         lab.wait_until(request, || {
-            let answer = lab.ask(lab.leader()?, request).ok()?.pop()?;
-            answer.starts_with("ok ").then_some(answer)
+            let reply = lab.ask(lab.leader()?, request).ok()?.pop()?;
+            reply.starts_with("ok ").then_some(reply)
         })
     };
     let mut retry = String::new();
     for number in 1..=80 {
         let request = format!("append {session} {number} \"string {number}, é 猫\"");
-        retry = format!("{request}\n{}\n", ask(&lab, &request));
+        retry = format!("{request}\n{}\n", write(&lab, &request));
     }
     for request in
         [r#"put "a" "cat" "dog""#, r#"append-to "a" "mouse""#, r#"put "a b/c" "x" "" "\u{202e}""#, r#"put "empty""#]
     {
-        ask(&lab, request);
+        write(&lab, request);
     }
-    if lost {
+    if lose_disk {
         lab.kill(3);
         fs::remove_dir_all(lab.data_dir(3)).unwrap();
         lab.start_node(3);
-        ask(&lab, "readmit node_3");
-        ask(&lab, "append \"after the readmission\"");
+        write(&lab, "readmit node_3");
+        write(&lab, "append \"after the readmission\"");
     }
     let log = lab.wait_for_equal_logs();
-    let texts =
-        [("log.txt", log.join("\n") + "\n"), ("lists.txt", lists(&lab, 1).join("\n") + "\n"), ("retry.txt", retry)];
+    let files = [
+        ("log.txt", log.join("\n") + "\n"),
+        ("lists.txt", key_value_lines(&lab, 1).join("\n") + "\n"),
+        ("retry.txt", retry),
+    ];
     for node in 1..=3 {
         lab.kill(node);
-        copy_folder(&lab.data_dir(node), &folder.join(format!("node_{node}")));
-        fs::remove_file(folder.join(format!("node_{node}/lock"))).unwrap();
-        shorten_padding(&folder.join(format!("node_{node}")));
+        copy_folder(&lab.data_dir(node), &fixture.join(format!("node_{node}")));
+        fs::remove_file(fixture.join(format!("node_{node}/lock"))).unwrap();
+        shorten_padding(&fixture.join(format!("node_{node}")));
     }
-    texts.iter().for_each(|(name, text)| fs::write(folder.join(name), text).unwrap());
+    files.iter().for_each(|(name, text)| fs::write(fixture.join(name), text).unwrap());
 }
 
 /// A log file ends with up to 4 MiB of NULs. The repository keeps only a few of them.
-fn shorten_padding(directory: &Path) {
-    for path in fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()) {
+fn shorten_padding(dir: &Path) {
+    for path in fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()) {
         let mut bytes = fs::read(&path).unwrap();
         bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 100);
         fs::write(&path, bytes).unwrap();
@@ -129,49 +132,53 @@ fn shorten_padding(directory: &Path) {
 }
 
 #[test]
-fn what_a_released_version_stored_opens_whole() {
+fn data_of_every_release_opens_without_loss() {
     if let Ok(version) = std::env::var("ADD_RELEASED") {
-        let folder = released().join(version);
-        store(&folder.join("plain"), &[], false);
-        store(&folder.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
-        store(&folder.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
+        let fixture = releases_dir().join(version);
+        create_fixture(&fixture.join("plain"), &[], false);
+        create_fixture(&fixture.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
+        create_fixture(&fixture.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
     }
-    let all: Vec<PathBuf> = folders(&released()).iter().flat_map(|version| folders(version)).collect();
-    assert!(all.len() >= 6, "{all:?}");
+    let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|version| subdirs(version)).collect();
+    assert!(fixtures.len() >= 6, "{fixtures:?}");
     // A cluster takes about 11 files, and macOS by default allows 256 for all tests together.
-    for some in all.chunks(6) {
-        thread::scope(|scope| some.iter().for_each(|folder| drop(scope.spawn(|| opens_whole(folder)))));
+    for batch in fixtures.chunks(6) {
+        thread::scope(|scope| batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens(fixture)))));
     }
 }
 
 /// A node remembers the disks of the others, also those that it met with an earlier version.
 #[test]
-fn a_disk_that_is_lost_at_an_update_is_noticed() {
-    let folder = released().join("98df1f8/plain");
+fn disk_lost_during_upgrade_is_detected() {
+    let fixture = releases_dir().join("98df1f8/plain");
     let mut lab = Lab::prepare(3, &[]);
     for node in 1..=2 {
-        copy_folder(&folder.join(format!("node_{node}")), &lab.data_dir(node));
+        copy_folder(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
     }
     (1..=3).for_each(|node| lab.start_node(node));
     let leader = lab.wait_for_leader();
     assert_ne!(leader, 3);
     lab.wait_for_lines(leader, "client readmit node_3", 1);
     lab.readmit(3);
-    holds_all(&lab, &folder, &[]);
+    assert_has_fixture_data(&lab, &fixture, &[]);
 }
 
 /// The table in tests/README.md has a row for each stored release, and its last row is this version.
 #[test]
-fn the_table_of_releases_ends_with_this_version() {
+fn release_table_ends_with_current_version() {
     let rows = include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     let rows: Vec<Vec<&str>> =
         rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
-    for folder in folders(&released()) {
-        assert!(rows.iter().any(|row| folder.ends_with(row[1])), "tests/README.md lacks {}", folder.display());
+    for release_dir in subdirs(&releases_dir()) {
+        assert!(
+            rows.iter().any(|row| release_dir.ends_with(row[1])),
+            "tests/README.md lacks {}",
+            release_dir.display()
+        );
     }
     let [earlier @ .., last] = &rows[..] else { panic!("tests/README.md has no table of releases") };
     assert_eq!([last[0], last[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier.iter().all(|row| row[0] != last[0]), "an earlier release has the same version");
-    let upgrades = include_str!("../../client/docs/data.md");
-    assert!(upgrades.contains(&format!("\n| {} | ", last[2])), "client/docs/data.md lacks format {}", last[2]);
+    let data_manual = include_str!("../../client/docs/data.md");
+    assert!(data_manual.contains(&format!("\n| {} | ", last[2])), "client/docs/data.md lacks format {}", last[2]);
 }

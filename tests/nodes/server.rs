@@ -16,7 +16,7 @@ use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program, whi
 
 #[test]
 #[ignore = "needs curl"]
-fn the_handouts_requests_with_curl() {
+fn assignment_requests_work_with_curl() {
     require("curl");
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
@@ -26,15 +26,15 @@ fn the_handouts_requests_with_curl() {
             Command::new("curl").args(["-s", "--max-time", "30", "-w", "%{http_code}"]).args(arguments).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
-    let json = "Content-Type: application/json";
+    let content_type = "Content-Type: application/json";
     for node in 1..=3 {
         let key = format!("/keys/a{node}");
         let put = "{\"type\": \"PUT\",\n\"value\": [\"cat\", \"dog\"]\n}\n";
-        assert_eq!(curl(&["-H", json, "-d", put, &web.url(node, &key)]), "204");
+        assert_eq!(curl(&["-H", content_type, "-d", put, &web.url(node, &key)]), "204");
         let append = "{\"type\": \"APPEND\",\n\"value\": [\"mouse\"]\n}\n";
-        assert_eq!(curl(&["-H", json, "-d", append, &web.url(node, &key)]), "204");
-        let read = curl(&[&web.url(node % 3 + 1, &format!("{key}?consistency=linearizable"))]);
-        assert_eq!(read, "[\"cat\",\"dog\",\"mouse\"]\n200");
+        assert_eq!(curl(&["-H", content_type, "-d", append, &web.url(node, &key)]), "204");
+        let response = curl(&[&web.url(node % 3 + 1, &format!("{key}?consistency=linearizable"))]);
+        assert_eq!(response, "[\"cat\",\"dog\",\"mouse\"]\n200");
         // A node's own copy has the list a moment after the write.
         lab.wait_until("the list is on each node", || {
             (web.get(node, &key).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
@@ -46,9 +46,9 @@ fn the_handouts_requests_with_curl() {
     }
     // A body whose length curl does not know beforehand, and one for which it asks first.
     let long = format!("{{\"type\": \"PUT\", \"value\": [\"{}\"]}}", "x".repeat(60_000));
-    for fields in [&["-H", "Transfer-Encoding: chunked"][..], &["-H", "Expect: 100-continue"]] {
+    for extra_headers in [&["-H", "Transfer-Encoding: chunked"][..], &["-H", "Expect: 100-continue"]] {
         let url = web.url(1, "/keys/long");
-        let arguments = [&["-H", json, "--data-binary", "@-", &url], fields].concat();
+        let arguments = [&["-H", content_type, "--data-binary", "@-", &url], extra_headers].concat();
         let mut child = Command::new("curl")
             .args(["-s", "--max-time", "30", "-w", "%{http_code}"])
             .args(arguments)
@@ -66,24 +66,25 @@ fn the_handouts_requests_with_curl() {
 /// A head that never ends, and one that arrives a byte at a time: each has a limit for the whole.
 #[test]
 #[ignore = "long"]
-fn slow_senders_are_shown_so() {
+fn slow_request_head_times_out_with_408() {
     let lab = Lab::prepare(1, &[]);
     let web = Web::start(&lab, &[]);
     thread::scope(|scope| {
         scope.spawn(|| assert_eq!(web.raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
-        let mut dripping = TcpStream::connect(web.address(1)).unwrap();
-        dripping.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut answer = [0; 12];
-        dripping.write_all(b"GET /keys HTTP/1.1\r\nX: ").unwrap();
-        let read = while_trickling(&dripping, Duration::from_millis(100), || (&dripping).read_exact(&mut answer));
-        read.expect("a byte now and then keeps it for ever");
-        assert_eq!(&answer[9..], b"408");
+        let mut slow_client = TcpStream::connect(web.address(1)).unwrap();
+        slow_client.set_read_timeout(Some(PATIENCE)).unwrap();
+        let mut status_line = [0; 12];
+        slow_client.write_all(b"GET /keys HTTP/1.1\r\nX: ").unwrap();
+        let result =
+            while_trickling(&slow_client, Duration::from_millis(100), || (&slow_client).read_exact(&mut status_line));
+        result.expect("a byte now and then keeps it for ever");
+        assert_eq!(&status_line[9..], b"408");
     });
 }
 
 /// The list of addresses is not in the order of the nodes, and the lab's log is empty.
 #[test]
-fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
+fn ports_map_to_nodes_and_requests_are_validated() {
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let addresses = [3, 2, 1].map(|node| lab.address(node).to_string()).join(",");
@@ -92,8 +93,8 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
         let log = web.ask(port, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect(200);
         assert_eq!((&*log.body, log.field("Raft-Node")), ("[]\n", Some(format!("node_{port}"))), "{}", log.head);
     }
-    let many = |count: usize| format!(r#"{{"type":"PUT","value":[{}]}}"#, vec!["\"\""; count].join(","));
-    let long = |bytes: usize| format!(r#"{{"type":"PUT","value":"{}"}}"#, "x".repeat(bytes));
+    let put_many_values = |count: usize| format!(r#"{{"type":"PUT","value":[{}]}}"#, vec!["\"\""; count].join(","));
+    let put_long_value = |bytes: usize| format!(r#"{{"type":"PUT","value":"{}"}}"#, "x".repeat(bytes));
     for (body, status, part) in [
         ("", 400, "expected a JSON value"),
         ("[]", 400, "it is an array"),
@@ -107,16 +108,17 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
         (r#"{"type":"PUT","value":[],"x":1}"#, 400, "\"x\" is unknown"),
         (r#"{"type":"PUT","type":"APPEND","value":[]}"#, 400, "unique names"),
         (r#"{"type":"APPEND","value":[]}"#, 400, "at least one"),
-        (&many(1025), 413, "1024 strings"),
-        (&long(65_536), 413, "65536 bytes"),
+        (&put_many_values(1025), 413, "1024 strings"),
+        (&put_long_value(65_536), 413, "65536 bytes"),
     ] {
         let response = web.post(1, "/keys/a", body).expect(status);
         assert!(response.error().contains(part), "{body}: {}", response.body);
     }
     let put = r#"{"type":"PUT","value":["x"]}"#;
     // A form can send these, and any script without asking first.
-    for kind in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"] {
-        web.ask(1, "POST", "/keys/a", &[("Content-Type", kind)], put).expect(415);
+    for content_type in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"]
+    {
+        web.ask(1, "POST", "/keys/a", &[("Content-Type", content_type)], put).expect(415);
     }
     for query in ["x=1", "consistency=strong", "consistency=local&consistency=local", "only=node"] {
         web.get(2, &format!("/keys/a?{query}")).expect(400);
@@ -137,8 +139,8 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
         assert_eq!(response.field("Allow").as_deref(), Some(allowed));
     }
     web.get(1, "/keys/a?consistency=linearizable").expect(404);
-    web.post(1, "/keys/a", &many(1024)).expect(204);
-    web.post(1, "/keys/a", &long(65_535)).expect(204);
+    web.post(1, "/keys/a", &put_many_values(1024)).expect(204);
+    web.post(1, "/keys/a", &put_long_value(65_535)).expect(204);
 
     for (path, key) in [("a%2Fb", "a/b"), ("%20", " "), ("%C3%A9%22", "é\\\""), ("a+b", "a+b"), ("..", "..")] {
         let path = format!("/keys/{path}");
@@ -152,7 +154,7 @@ fn a_port_speaks_for_its_node_and_a_wrong_request_is_shown_what_is_wrong() {
 
 /// Each string is there once and in order, although the leader dies meanwhile, with clients at every port.
 #[test]
-fn writes_outlive_the_leader_exactly_once() {
+fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
     let mut lab = Lab::start(3);
     let leader = lab.wait_for_leader();
@@ -169,33 +171,33 @@ fn writes_outlive_the_leader_exactly_once() {
                 })
             })
             .collect();
-        lab.wait_until("a write through each port", || (1..=3).all(|key| some(&lab, key)).then_some(()));
+        lab.wait_until("a write through each port", || (1..=3).all(|key| any_node_has_value(&lab, key)).then_some(()));
         lab.kill(leader);
         lab.wait_for_leader();
         lab.start_node(leader);
         clients.into_iter().for_each(|client| client.join().unwrap());
     });
-    let all: Vec<String> = (0..WRITES).map(|number| format!("\"{number}\"")).collect();
+    let expected: Vec<String> = (0..WRITES).map(|number| format!("\"{number}\"")).collect();
     for key in 1..=3 {
         let list = web.get(key, &format!("/keys/{key}?consistency=linearizable")).expect(200);
-        assert_eq!(list.body, format!("[{}]\n", all.join(",")));
+        assert_eq!(list.body, format!("[{}]\n", expected.join(",")));
     }
 }
 
 /// Does a node know a string under this key?
-fn some(lab: &Lab, key: usize) -> bool {
+fn any_node_has_value(lab: &Lab, key: usize) -> bool {
     lab.running()
         .iter()
         .any(|node| lab.ask(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value")))
 }
 
 #[test]
-fn without_a_majority_it_says_what_may_still_happen() {
+fn error_503_states_whether_write_may_still_commit() {
     let mut lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     let web = Web::start(&lab, &["--timeout", "1"]);
-    let others = lab.others(leader);
-    let refused = |node: usize, path: &str, why: &str, may_still_happen: bool| {
+    let followers = lab.others(leader);
+    let assert_refused = |node: usize, path: &str, reason: &str, may_still_happen: bool| {
         let response = web.post(node, path, r#"{"type":"APPEND","value":"dog"}"#).expect(503);
         assert_eq!(
             member(&response.json(), "may_still_happen"),
@@ -203,11 +205,11 @@ fn without_a_majority_it_says_what_may_still_happen() {
             "{}",
             response.body
         );
-        assert!(response.error().contains(why), "{}", response.body);
+        assert!(response.error().contains(reason), "{}", response.body);
         assert!(!response.error().contains(" --"), "an HTTP client has no options: {}", response.body);
     };
-    refused(others[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
-    for node in &others {
+    assert_refused(followers[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
+    for node in &followers {
         #[cfg(unix)]
         lab.pause(*node);
         // Windows cannot stop a process with a signal, so the followers hold back their answers instead.
@@ -217,23 +219,23 @@ fn without_a_majority_it_says_what_may_still_happen() {
         }
     }
     // The leader takes it, and waits for a majority that does not come.
-    refused(others[0], "/keys/a", "may still be committed", true);
-    others.iter().for_each(|node| lab.kill(*node));
+    assert_refused(followers[0], "/keys/a", "may still be committed", true);
+    followers.iter().for_each(|node| lab.kill(*node));
     lab.wait_until("the leader steps down", || (lab.status(leader)?.leader.is_none()).then_some(()));
-    refused(leader, "/keys/a", "", false);
+    assert_refused(leader, "/keys/a", "", false);
     let read = web.get(leader, "/keys").expect(200);
-    let heard = read.field("Raft-Heard-Leader-Seconds").and_then(|heard| heard.parse::<f64>().ok());
-    assert!(heard.is_some_and(|heard| heard > 0.0), "it was leader before: {}", read.head);
+    let seconds = read.field("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
+    assert!(seconds.is_some_and(|seconds| seconds > 0.0), "it was leader before: {}", read.head);
     let web = if cfg!(windows) { Web::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
-    let response = web.get(others[1], "/keys/a").expect(503);
-    assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", others[1]))));
+    let response = web.get(followers[1], "/keys/a").expect(503);
+    assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
     assert_eq!(response.field("Retry-After").as_deref(), Some("1"));
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);
 }
 
 /// The user did not choose these ports, and another program has one of them.
 #[test]
-fn without_a_choice_it_takes_the_next_ports_that_are_free() {
+fn web_uses_next_free_ports_if_default_is_taken() {
     let lab = Lab::prepare(3, &[]);
     // If this fails, another program has it already, which is the same.
     let _taken = TcpListener::bind(("127.0.0.1", 8081));
@@ -244,23 +246,23 @@ fn without_a_choice_it_takes_the_next_ports_that_are_free() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut shown = [0; "node_1 at http://127.0.0.1:8090\n".len() * 3];
-    child.stdout.as_mut().unwrap().read_exact(&mut shown).unwrap();
+    let mut stdout = [0; "node_1 at http://127.0.0.1:8090\n".len() * 3];
+    child.stdout.as_mut().unwrap().read_exact(&mut stdout).unwrap();
     drop(child.stdin.take());
     child.wait().unwrap();
-    let shown = String::from_utf8_lossy(&shown).into_owned();
+    let stdout = String::from_utf8_lossy(&stdout).into_owned();
     let port = |node: usize| {
-        let line = shown.lines().nth(node).and_then(|line| line.rsplit_once(':'));
-        line.and_then(|(_, port)| port.parse::<u16>().ok()).unwrap_or_else(|| panic!("{shown}"))
+        let line = stdout.lines().nth(node).and_then(|line| line.rsplit_once(':'));
+        line.and_then(|(_, port)| port.parse::<u16>().ok()).unwrap_or_else(|| panic!("{stdout}"))
     };
     assert!(
         port(0) >= 8090 && port(0).is_multiple_of(10) && port(1) == port(0) + 1 && port(2) == port(0) + 2,
-        "{shown}"
+        "{stdout}"
     );
 }
 
 #[test]
-fn ports_and_flags_are_checked_before_anything_is_said() {
+fn web_validates_ports_and_flags_before_printing() {
     let lab = Lab::prepare(3, &[]);
     let base = free_ports(3);
     let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
@@ -272,9 +274,9 @@ fn ports_and_flags_are_checked_before_anything_is_said() {
         (&["word"], 2, "web takes none"),
     ] {
         let output = command(&lab, base, arguments).stdin(Stdio::null()).output().unwrap();
-        let why = String::from_utf8_lossy(&output.stderr);
-        assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{why}");
-        assert!(why.contains(part), "{part:?} is not in {why}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{stderr}");
+        assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
     // A replay has one page, not one for each node.
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
@@ -284,8 +286,8 @@ fn ports_and_flags_are_checked_before_anything_is_said() {
     assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
     // It ends when its standard input does.
     let mut child = command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut first = [0; 9];
-    child.stdout.as_mut().unwrap().read_exact(&mut first).unwrap();
+    let mut first_bytes = [0; 9];
+    child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());
     let deadline = Instant::now() + PATIENCE;
     while child.try_wait().unwrap().is_none() {
@@ -295,29 +297,29 @@ fn ports_and_flags_are_checked_before_anything_is_said() {
 }
 
 #[test]
-fn a_body_may_start_with_a_byte_order_mark() {
+fn body_may_start_with_byte_order_mark() {
     let lab = Lab::start(1);
     let web = Web::start(&lab, &[]);
     let body = "\u{feff}{\"type\": \"APPEND\", \"value\": \"Jürgen 🦀\"}\r\n";
-    let utf16 = |bytes: fn(u16) -> [u8; 2]| body.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-    let torn = utf16(u16::to_le_bytes).split_last().unwrap().1.to_vec();
+    let utf16 = |to_bytes: fn(u16) -> [u8; 2]| body.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
+    let truncated = utf16(u16::to_le_bytes).split_last().unwrap().1.to_vec();
     for (body, status) in
-        [(body.into(), 204), (utf16(u16::to_le_bytes), 204), (utf16(u16::to_be_bytes), 204), (torn, 400)]
+        [(body.into(), 204), (utf16(u16::to_le_bytes), 204), (utf16(u16::to_be_bytes), 204), (truncated, 400)]
     {
         let head = format!(
             "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
              Connection: close\r\n\r\n",
             body.len()
         );
-        let answer = web.raw(1, &[head.as_bytes(), &body].concat());
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+        let response = web.raw(1, &[head.as_bytes(), &body].concat());
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
     assert_eq!(web.get(1, "/keys/a").expect(200).body.matches("\"Jürgen 🦀\"").count(), 3);
 }
 
 /// Without check-quorum it stays the leader. Its followers accept connections, and their answers are held back.
 #[test]
-fn a_leader_that_hears_no_majority_has_no_quorum() {
+fn leader_without_replies_from_majority_reports_no_quorum() {
     let lab = Lab::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
     let (leader, web) = (lab.wait_for_leader(), Web::start(&lab, &[]));
     assert_eq!(lab.ask(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
@@ -327,8 +329,8 @@ fn a_leader_that_hears_no_majority_has_no_quorum() {
         }
     }
     let seconds: f64 = lab.wait_until("it has connections, but no quorum", || {
-        let explained = web.get(leader, "/admin/status/explain").expect(200).body;
-        explained.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
+        let explanation = web.get(leader, "/admin/status/explain").expect(200).body;
+        explanation.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
     });
     assert!(seconds >= 1.2, "{seconds}");
 }

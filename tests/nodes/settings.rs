@@ -9,24 +9,24 @@ use crate::common::{Lab, clean_command, program};
 
 /// Runs the node with only these settings. If it starts against expectation, it ends at once with its standard input,
 /// and with exit code 0.
-fn node(args: &[&str], environment: &[(&str, &str)]) -> Output {
+fn run_node(args: &[&str], environment: &[(&str, &str)]) -> Output {
     let mut command = clean_command(program("node"));
     command.args(args).envs(environment.iter().copied()).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the node: {error}"))
 }
 
 /// A wrong setting: exit code 2, nothing on standard output, one line on standard error.
-fn wrong(args: &[&str], environment: &[(&str, &str)]) -> String {
-    let output = node(args, environment);
+fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
+    let output = run_node(args, environment);
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
-    let what = format!("{args:?} {environment:?}: {output:?}");
-    assert_eq!(output.status.code(), Some(2), "{what}");
-    assert!(output.stdout.is_empty() && error.ends_with('\n') && error.lines().count() == 1, "{what}");
+    let context = format!("{args:?} {environment:?}: {output:?}");
+    assert_eq!(output.status.code(), Some(2), "{context}");
+    assert!(output.stdout.is_empty() && error.ends_with('\n') && error.lines().count() == 1, "{context}");
     error
 }
 
 #[test]
-fn each_wrong_setting_names_itself_what_was_given_and_what_is_allowed() {
+fn invalid_setting_error_shows_name_value_and_range() {
     let long = "x".repeat(5000);
     // A flag and its variable, a wrong value, and words about what is allowed.
     for (flag, variable, value, allowed) in [
@@ -55,43 +55,43 @@ fn each_wrong_setting_names_itself_what_was_given_and_what_is_allowed() {
         ("--color", "COLOR", "red", "auto, always or never"),
     ] {
         let id: &[&str] = if flag == "--id" { &[] } else { &["1"] };
-        let given = value.split('=').next_back().map_or("", |given| &given[..given.len().min(20)]);
-        let by_flag = wrong(&[id, &[&format!("{flag}={value}")]].concat(), &[]);
-        assert!([flag, given, allowed].iter().all(|part| by_flag.contains(part)), "{by_flag}");
-        let by_variable = wrong(id, &[(variable, value)]);
-        assert!([variable, given, allowed].iter().all(|part| by_variable.contains(part)), "{by_variable}");
+        let value_part = value.split('=').next_back().map_or("", |value_part| &value_part[..value_part.len().min(20)]);
+        let flag_error = usage_error(&[id, &[&format!("{flag}={value}")]].concat(), &[]);
+        assert!([flag, value_part, allowed].iter().all(|part| flag_error.contains(part)), "{flag_error}");
+        let variable_error = usage_error(id, &[(variable, value)]);
+        assert!([variable, value_part, allowed].iter().all(|part| variable_error.contains(part)), "{variable_error}");
     }
 }
 
 #[test]
-fn what_is_missing_unknown_or_given_twice() {
-    for (args, words) in [
+fn missing_unknown_and_duplicate_arguments_are_rejected() {
+    for (args, parts) in [
         (&[][..], ["--id", "NODE_ID", "1 to 3"]),
         (&["1", "--peer", "x"], ["--peer\"", "unknown flag", "--peers"]),
         (&["1", "2"], ["\"2\"", "unknown word", "--id"]),
         (&["1", "--color"], ["--color", "needs a value", "auto|always|never"]),
         (&["1", "--id", "2"], ["--id", "given twice", "node --help"]),
     ] {
-        let error = wrong(args, &[]);
-        assert!(words.iter().all(|word| error.contains(word)), "{error}");
+        let error = usage_error(args, &[]);
+        assert!(parts.iter().all(|part| error.contains(part)), "{error}");
     }
 }
 
 #[cfg(unix)]
 #[test]
-fn what_is_no_text_is_refused() {
+fn non_utf8_setting_is_rejected() {
     use std::ffi::OsStr;
     use std::os::unix::ffi::OsStrExt;
 
-    let latin = OsStr::from_bytes(b"d\xe9");
+    let latin1 = OsStr::from_bytes(b"d\xe9");
     for (flag, variable) in [(Some("--data-dir"), None), (None, Some("DATA_DIR"))] {
         let mut command = clean_command(program("node"));
         command.arg("1").stdin(Stdio::null()).current_dir(std::env::temp_dir());
         if let Some(flag) = flag {
-            command.arg(flag).arg(latin);
+            command.arg(flag).arg(latin1);
         }
         if let Some(variable) = variable {
-            command.env(variable, latin);
+            command.env(variable, latin1);
         }
         let output = command.output().unwrap_or_else(|error| panic!("cannot run the node: {error}"));
         let error = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -102,9 +102,9 @@ fn what_is_no_text_is_refused() {
 }
 
 #[test]
-fn help_and_version_are_printed_and_nothing_else_happens() {
+fn help_lists_each_flag_with_variable_and_default() {
     for args in [&["--help"][..], &["-h"], &["help"], &["1", "--help"]] {
-        let output = node(args, &[("PRE_VOTE", "wrong")]);
+        let output = run_node(args, &[("PRE_VOTE", "wrong")]);
         let help = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
         for [flag, variable, default] in [
@@ -127,7 +127,7 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
         }
     }
     for args in [&["--version"][..], &["-V"]] {
-        let output = node(args, &[]);
+        let output = run_node(args, &[]);
         let version = format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"));
         assert_eq!((output.status.success(), String::from_utf8_lossy(&output.stdout)), (true, version.into()));
     }
@@ -135,7 +135,7 @@ fn help_and_version_are_printed_and_nothing_else_happens() {
 
 /// The tests rely on `--stop-with-stdin` to leave no node behind.
 #[test]
-fn a_node_ends_with_its_standard_input() {
+fn node_exits_when_stdin_closes() {
     let mut lab = Lab::start(1);
     lab.append("it runs");
     assert_eq!(lab.stop(1).code(), Some(0));

@@ -14,36 +14,36 @@ use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
 
 /// One pause of the slow link.
-const TICK: Duration = Duration::from_millis(10);
+const CHUNK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A link to `target` that carries this many bytes per second. The bytes that come back are few. It lives as long as
 /// the test's process.
-fn slow_link(target: SocketAddr, bytes_per_second: &Arc<AtomicU64>) -> io::Result<SocketAddr> {
+fn start_slow_proxy(target: SocketAddr, bytes_per_second: &Arc<AtomicU64>) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     let rate = bytes_per_second.clone();
     thread::spawn(move || {
-        for caller in listener.incoming().flatten() {
-            let Ok(called) = TcpStream::connect(target) else { continue };
-            let (Ok(caller_too), Ok(called_too)) = (caller.try_clone(), called.try_clone()) else { continue };
+        for inbound in listener.incoming().flatten() {
+            let Ok(outbound) = TcpStream::connect(target) else { continue };
+            let (Ok(inbound_clone), Ok(outbound_clone)) = (inbound.try_clone(), outbound.try_clone()) else { continue };
             let rate = rate.clone();
-            thread::spawn(move || carry(caller, called, || (rate.load(Ordering::Relaxed) / 100) as usize));
-            thread::spawn(move || carry(called_too, caller_too, || 64 * 1024));
+            thread::spawn(move || forward(inbound, outbound, || (rate.load(Ordering::Relaxed) / 100) as usize));
+            thread::spawn(move || forward(outbound_clone, inbound_clone, || 64 * 1024));
         }
     });
     Ok(address)
 }
 
-fn carry(mut from: TcpStream, mut to: TcpStream, most: impl Fn() -> usize) {
+fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usize) {
     let mut buffer = [0; 64 * 1024];
     loop {
-        let most = most().clamp(1, buffer.len());
-        match from.read(&mut buffer[..most]) {
+        let chunk_size = chunk_size().clamp(1, buffer.len());
+        match from.read(&mut buffer[..chunk_size]) {
             Ok(count @ 1..) if to.write_all(&buffer[..count]).is_ok() => {}
             _ => break,
         }
-        if most < buffer.len() {
-            thread::sleep(TICK);
+        if chunk_size < buffer.len() {
+            thread::sleep(CHUNK_INTERVAL);
         }
     }
     let _ = from.shutdown(std::net::Shutdown::Both);
@@ -51,7 +51,7 @@ fn carry(mut from: TcpStream, mut to: TcpStream, most: impl Fn() -> usize) {
 }
 
 /// The lines with which this node stood for election: there should be none.
-fn elections(lab: &Lab, node: usize) -> Vec<String> {
+fn election_lines(lab: &Lab, node: usize) -> Vec<String> {
     lab.lines(node)
         .into_iter()
         .filter(|line| line.contains("-> pre-candidate") || line.contains("leader -> "))
@@ -60,13 +60,13 @@ fn elections(lab: &Lab, node: usize) -> Vec<String> {
 
 #[test]
 #[ignore = "long"]
-fn a_follower_behind_a_slow_link_catches_up_without_an_election() -> io::Result<()> {
+fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
     let mut lab = Lab::prepare(3, &[]);
     let rate = Arc::new(AtomicU64::new(u64::MAX));
-    let slow = slow_link(lab.address(3), &rate)?;
+    let proxy = start_slow_proxy(lab.address(3), &rate)?;
     for node in [1, 2] {
         let mut command = lab.command(node);
-        command.env("PEERS", lab.peers().replace(&lab.address(3).to_string(), &slow.to_string()));
+        command.env("PEERS", lab.peers().replace(&lab.address(3).to_string(), &proxy.to_string()));
         lab.start_as(node, command);
     }
     let leader = lab.wait_for_leader();
@@ -78,7 +78,7 @@ fn a_follower_behind_a_slow_link_catches_up_without_an_election() -> io::Result<
     rate.store(200_000, Ordering::Relaxed);
     lab.start_node(3);
     lab.wait_until("node_3 has caught up", || lab.status(3).filter(|status| status.commit.max(1) >= 17));
-    let began = elections(&lab, 3).len() + elections(&lab, leader).len();
+    let election_lines_before = election_lines(&lab, 3).len() + election_lines(&lab, leader).len();
 
     // Now only its answers keep the leader in office.
     lab.kill(3 - leader);
@@ -86,18 +86,23 @@ fn a_follower_behind_a_slow_link_catches_up_without_an_election() -> io::Result<
     let mut client = lab.connect(leader)?;
     client.send(&vec![format!("append \"{text}\""); 8].join("\n"))?;
     for _ in 0..8 {
-        let answer = client.line()?;
-        assert!(answer.starts_with("ok "), "{answer}\n{}", lab.story());
+        let reply = client.line()?;
+        assert!(reply.starts_with("ok "), "{reply}\n{}", lab.story());
     }
     assert_eq!(lab.status(leader).map(|status| (status.role, status.term)), before, "{}", lab.story());
     assert_eq!(before.map(|(role, _)| role), Some(Role::Leader));
-    assert_eq!(elections(&lab, 3).len() + elections(&lab, leader).len(), began, "{}", lab.story());
-    assert_eq!(elections(&lab, 3), Vec::<String>::new(), "{}", lab.story());
+    assert_eq!(
+        election_lines(&lab, 3).len() + election_lines(&lab, leader).len(),
+        election_lines_before,
+        "{}",
+        lab.story()
+    );
+    assert_eq!(election_lines(&lab, 3), Vec::<String>::new(), "{}", lab.story());
     Ok(())
 }
 
 #[test]
-fn a_reader_that_stalls_and_processes_that_were_stopped_end_no_node() -> io::Result<()> {
+fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let mut lab = Lab::prepare(3, &[]);
     // Three nodes in one terminal.
     let (reader, writer) = io::pipe()?;
@@ -144,14 +149,14 @@ fn a_reader_that_stalls_and_processes_that_were_stopped_end_no_node() -> io::Res
     assert!(logs.holes.is_empty(), "leader {leader}: {:?}", logs.holes);
     for node in 1..=3 {
         let lines = logs.lines.iter().filter(|line| line.event.node == NodeId(node));
-        let end = lines.fold(0, |end, line| match &line.event.fact {
+        let commit_index = lines.fold(0, |commit_index, line| match &line.event.fact {
             Fact::Commit { span } => {
-                assert_eq!(span.first.index, end + 1, "node_{node}, leader {leader}: {}", line.event);
+                assert_eq!(span.first.index, commit_index + 1, "node_{node}, leader {leader}: {}", line.event);
                 span.last.index
             }
-            _ => end,
+            _ => commit_index,
         });
-        assert!(end >= 61, "node_{node} commits through {end}, leader {leader}");
+        assert!(commit_index >= 61, "node_{node} commits through {commit_index}, leader {leader}");
     }
     Ok(())
 }

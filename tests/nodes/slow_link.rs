@@ -10,29 +10,29 @@ use crate::common::played::{client, command, nobody, text};
 use crate::common::web::Web;
 use crate::common::{Lab, PATIENCE};
 
-const PIECES_PER_SECOND: usize = 10;
+const CHUNKS_PER_SECOND: usize = 10;
 
 /// The address of a proxy for node 1. Each connection starts after `delay`, as with a slow name server, and then
 /// carries this many bytes per second each way.
-fn link(lab: &Lab, delay: Duration, rate: usize) -> String {
+fn start_slow_proxy(lab: &Lab, delay: Duration, bytes_per_second: usize) -> String {
     let (listener, node) = (TcpListener::bind("127.0.0.1:0").unwrap(), lab.address(1));
     let address = listener.local_addr().unwrap().to_string();
-    let carry = move |mut from: TcpStream, mut to: TcpStream| {
+    let forward = move |mut from: TcpStream, mut to: TcpStream| {
         thread::sleep(delay);
-        let mut piece = vec![0; rate / PIECES_PER_SECOND];
-        while let Ok(count @ 1..) = from.read(&mut piece)
-            && to.write_all(&piece[..count]).is_ok()
+        let mut chunk = vec![0; bytes_per_second / CHUNKS_PER_SECOND];
+        while let Ok(count @ 1..) = from.read(&mut chunk)
+            && to.write_all(&chunk[..count]).is_ok()
         {
-            thread::sleep(Duration::from_secs_f64(count as f64 / rate as f64));
+            thread::sleep(Duration::from_secs_f64(count as f64 / bytes_per_second as f64));
         }
         let _ = to.shutdown(Shutdown::Both);
     };
     thread::spawn(move || {
-        for near in listener.incoming().flatten() {
-            let Ok(far) = TcpStream::connect(node) else { return };
-            for (from, to) in [(&near, &far), (&far, &near)] {
+        for inbound in listener.incoming().flatten() {
+            let Ok(outbound) = TcpStream::connect(node) else { return };
+            for (from, to) in [(&inbound, &outbound), (&outbound, &inbound)] {
                 let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
-                thread::spawn(move || carry(from, to));
+                thread::spawn(move || forward(from, to));
             }
         }
     });
@@ -41,26 +41,27 @@ fn link(lab: &Lab, delay: Duration, rate: usize) -> String {
 
 #[test]
 #[ignore = "long"]
-fn every_command_works_if_each_connection_takes_four_seconds() {
+fn commands_work_if_connecting_takes_four_seconds() {
     let lab = Lab::start(1);
     lab.append("first");
-    let link = link(&lab, Duration::from_secs(4), 10_000_000);
+    let proxy = start_slow_proxy(&lab, Duration::from_secs(4), 10_000_000);
     // The second address fails at once, and says nothing about the first.
-    let link = format!("{link},{}", nobody());
-    let web = Web::start_at(&link, 2, &["--timeout", "20"]);
-    let succeeds = |arguments: &[&str], part: &str| {
-        let output = client(&[&link], arguments);
+    let addresses = format!("{proxy},{}", nobody());
+    let web = Web::start_at(&addresses, 2, &["--timeout", "20"]);
+    let assert_output_contains = |arguments: &[&str], part: &str| {
+        let output = client(&[&addresses], arguments);
         assert!(output.status.success() && text(&output.stdout).contains(part), "{arguments:?}: {output:?}");
     };
     thread::scope(|scope| {
-        scope.spawn(|| succeeds(&["status", "--json"], "\"faults\":[]"));
-        scope.spawn(|| succeeds(&["append", "x"], "ok "));
-        scope.spawn(|| succeeds(&["log", "--stale"], "first"));
-        scope.spawn(|| succeeds(&["fault", "1", "heal"], ""));
+        scope.spawn(|| assert_output_contains(&["status", "--json"], "\"faults\":[]"));
+        scope.spawn(|| assert_output_contains(&["append", "x"], "ok "));
+        scope.spawn(|| assert_output_contains(&["log", "--stale"], "first"));
+        scope.spawn(|| assert_output_contains(&["fault", "1", "heal"], ""));
         for path in ["/keys/log", "/admin/status"] {
             scope.spawn(|| web.get(1, path).expect(200));
         }
-        let mut watch = command(&[&link], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut watch =
+            command(&[&addresses], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
         let line = scope.spawn(move || lines.next());
         for _ in 0..PATIENCE.as_secs() {
@@ -78,13 +79,13 @@ fn every_command_works_if_each_connection_takes_four_seconds() {
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
-fn long_strings_pass_a_narrow_link() {
+fn long_strings_pass_low_bandwidth_link() {
     let (lab, string) = (Lab::start(1), "x".repeat(60_000));
-    let link = link(&lab, Duration::ZERO, 12_000);
+    let proxy = start_slow_proxy(&lab, Duration::ZERO, 12_000);
     let lines: String = (0..3).map(|_| format!("{} \"{string}\"\n", lab.append(&string))).collect();
     thread::scope(|scope| {
-        scope.spawn(|| crate::common::played::done(&client(&[&link], &["--timeout", "4", "log"]), &lines));
-        let output = client(&[&link], &["put", "a", &string]);
+        scope.spawn(|| crate::common::played::done(&client(&[&proxy], &["--timeout", "4", "log"]), &lines));
+        let output = client(&[&proxy], &["put", "a", &string]);
         assert!(output.status.success(), "{}", text(&output.stderr));
     });
 }
@@ -93,10 +94,10 @@ fn long_strings_pass_a_narrow_link() {
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
-fn long_lines_between_short_ones_are_not_sent_again_and_again() {
+fn long_requests_between_short_ones_are_rarely_resent() {
     let (lab, string) = (Lab::start(1), "x".repeat(60_000));
-    let (link, before) = (link(&lab, Duration::ZERO, 15_000), lab.append("first").index);
-    let output = client(&[&link], &["append", &string, "a", &string, "b", &string, "c", &string]);
+    let (proxy, before) = (start_slow_proxy(&lab, Duration::ZERO, 15_000), lab.append("first").index);
+    let output = client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     // The first connection is abandoned, and the proxy still delivers a part of it.
     let entries = lab.status(1).unwrap().last.index - before;

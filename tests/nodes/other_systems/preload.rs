@@ -22,12 +22,12 @@ const SO_REUSEADDR: i32 = 2;
 
 unsafe extern "C" {
     fn dlsym(handle: isize, name: *const c_char) -> *const c_void;
-    fn fcntl(file: i32, command: i32, ...) -> i32;
+    fn fcntl(fd: i32, command: i32, ...) -> i32;
     fn __errno_location() -> *mut i32;
 }
 
 /// Defines a C function. Its body can call the real one, whose name is given between the bars.
-macro_rules! replace {
+macro_rules! interpose {
     (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$real:ident| $body:block) => {
         #[unsafe(no_mangle)]
         pub unsafe extern "C" fn $name($($argument: $type),*) -> $result {
@@ -41,12 +41,12 @@ macro_rules! replace {
     };
 }
 
-fn imitates(system: &str) -> bool {
-    env::var("IMITATE").is_ok_and(|value| value.split(',').any(|name| name == system))
+fn imitates(behaviour: &str) -> bool {
+    env::var("IMITATE").is_ok_and(|value| value.split(',').any(|name| name == behaviour))
 }
 
 // Windows: a killed process has exit code 1.
-replace!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| {
+interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| {
     let result = real(pid, status, options);
     if result > 0 && *status == SIGKILL && imitates("windows") {
         *status = 1 << 8;
@@ -58,9 +58,9 @@ replace!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| {
 pub struct PollFd(i32, i16, i16);
 
 // Windows: a closed port refuses a connection only after 2 s.
-replace!(fn poll(files: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
-    let result = real(files, count, millis);
-    if result != 1 || (*files).1 != POLLOUT || (*files).2 & POLLERR == 0 || !imitates("slow-refusal") {
+interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
+    let result = real(fds, count, millis);
+    if result != 1 || (*fds).1 != POLLOUT || (*fds).2 & POLLERR == 0 || !imitates("slow-refusal") {
         return result;
     }
     thread::sleep(Duration::from_millis(millis.min(2000) as u64));
@@ -68,49 +68,49 @@ replace!(fn poll(files: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
 });
 
 // Windows: `shutdown` does not wake a thread that is reading.
-replace!(fn shutdown(file: i32, how: i32) -> i32 = |real| {
-    real(file, if imitates("windows") { SHUT_WR } else { how })
+interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |real| {
+    real(fd, if imitates("windows") { SHUT_WR } else { how })
 });
 
 /// The sockets on which a blocking call has timed out.
 static TIMED_OUT: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
 
 /// Windows: a socket is unusable after a blocking call has timed out. Here, using it ends the process.
-fn transfer(file: i32, call: impl FnOnce() -> isize) -> isize {
-    assert!(!TIMED_OUT[file as usize].load(Relaxed), "a socket is used after a timeout");
+fn checked_io(fd: i32, call: impl FnOnce() -> isize) -> isize {
+    assert!(!TIMED_OUT[fd as usize].load(Relaxed), "a socket is used after a timeout");
     let result = call();
     let would_block = result < 0 && io::Error::last_os_error().raw_os_error() == Some(EAGAIN);
     // SAFETY: it takes any number, and touches no memory.
-    if would_block && unsafe { fcntl(file, F_GETFL) } & O_NONBLOCK == 0 && imitates("windows") {
-        TIMED_OUT[file as usize].store(true, Relaxed);
+    if would_block && unsafe { fcntl(fd, F_GETFL) } & O_NONBLOCK == 0 && imitates("windows") {
+        TIMED_OUT[fd as usize].store(true, Relaxed);
     }
     result
 }
 
-replace!(fn send(file: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |real| {
-    transfer(file, || real(file, bytes, count, flags))
+interpose!(fn send(fd: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |real| {
+    checked_io(fd, || real(fd, bytes, count, flags))
 });
 
-replace!(fn recv(file: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |real| {
-    transfer(file, || real(file, bytes, count, flags))
+interpose!(fn recv(fd: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |real| {
+    checked_io(fd, || real(fd, bytes, count, flags))
 });
 
-replace!(fn close(file: i32) -> i32 = |real| {
-    TIMED_OUT.get(file as usize).inspect(|timed_out| timed_out.store(false, Relaxed));
-    real(file)
+interpose!(fn close(fd: i32) -> i32 = |real| {
+    TIMED_OUT.get(fd as usize).inspect(|timed_out| timed_out.store(false, Relaxed));
+    real(fd)
 });
 
 // Windows: a file that is open only for appending cannot be locked.
-replace!(fn flock(file: i32, operation: i32) -> i32 = |real| {
-    if fcntl(file, F_GETFL) & (O_APPEND | O_WRONLY) != O_APPEND | O_WRONLY || !imitates("windows") {
-        return real(file, operation);
+interpose!(fn flock(fd: i32, operation: i32) -> i32 = |real| {
+    if fcntl(fd, F_GETFL) & (O_APPEND | O_WRONLY) != O_APPEND | O_WRONLY || !imitates("windows") {
+        return real(fd, operation);
     }
     *__errno_location() = EACCES;
     -1
 });
 
 // Windows: a directory cannot be opened as a file. This has its own name, because a node on Linux syncs directories.
-replace!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
+interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
     if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
         return real(path, flags, mode);
     }
@@ -120,30 +120,30 @@ replace!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
 
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
 
-replace!(fn read(file: i32, bytes: *mut u8, count: usize) -> isize = |real| {
-    IS_READING_STDIN.fetch_or(file == 0, Relaxed);
-    let result = real(file, bytes, count);
-    IS_READING_STDIN.fetch_and(file != 0, Relaxed);
+interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |real| {
+    IS_READING_STDIN.fetch_or(fd == 0, Relaxed);
+    let result = real(fd, bytes, count);
+    IS_READING_STDIN.fetch_and(fd != 0, Relaxed);
     result
 });
 
 // Windows: asking whether a pipe is a terminal blocks while another thread reads it.
-replace!(fn isatty(file: i32) -> i32 = |real| {
-    while file == 0 && IS_READING_STDIN.load(Relaxed) && real(file) == 0 && imitates("windows") {
+interpose!(fn isatty(fd: i32) -> i32 = |real| {
+    while fd == 0 && IS_READING_STDIN.load(Relaxed) && real(fd) == 0 && imitates("windows") {
         thread::sleep(Duration::from_millis(10));
     }
-    real(file)
+    real(fd)
 });
 
 // A network in which every name has only an IPv6 address.
-replace!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, found: *mut u8) -> i32 = |real| {
-    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, found)
+interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, results: *mut u8) -> i32 = |real| {
+    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, results)
 });
 
 // macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
-replace!(fn setsockopt(file: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
+interpose!(fn setsockopt(fd: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
     if name == SO_REUSEADDR || !imitates("macos") {
-        return real(file, level, name, value, length);
+        return real(fd, level, name, value, length);
     }
     *__errno_location() = EINVAL;
     -1
