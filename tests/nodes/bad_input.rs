@@ -1,5 +1,5 @@
-//! Bad input over real sockets: one `error` line or a closed connection, term and log unchanged, the node alive. And
-//! lines that never end. `src/wire` has tests of many more lines.
+//! Sends malformed and unterminated lines to real nodes. A node must reply with at most one `error` line, close the
+//! connection, and keep running with its term and log unchanged. The unit tests in `src/wire` cover many more lines.
 
 use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use crate::common::{Connection, Lab, PATIENCE, while_trickling};
 
-/// The tests play node 3.
+/// The handshake with which the tests pose as node 3.
 const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 
-/// A client's lines, those of a peer after its hello, and wrong hellos. In the last one of each, other bytes take the
-/// place of `#`.
+/// Invalid client requests. The last line of this list and of the next two is a template for [`expand_templates`].
 const BAD_CLIENT_LINES: [&str; 7] = [
     "nonsense",
     "append \"x\" ",
@@ -21,6 +20,7 @@ const BAD_CLIENT_LINES: [&str; 7] = [
     "append 0-9f3a 1 \"x\"",
     "append \"#\"",
 ];
+/// Invalid messages from a peer that has completed its handshake.
 const BAD_PEER_LINES: [&str; 7] = [
     "",
     "append \"x\"",
@@ -30,6 +30,7 @@ const BAD_PEER_LINES: [&str; 7] = [
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1000000000 1@1 no-op",
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1 1@1 append \"#\"",
 ];
+/// Invalid handshakes.
 const BAD_HELLOS: [&str; 6] = [
     "hello node_3 of 5 disk=0000000000000003",
     "hello node_2 of 2 disk=0000000000000003",
@@ -39,7 +40,8 @@ const BAD_HELLOS: [&str; 6] = [
     "hello node_3 of 3 disk=#",
 ];
 
-/// The lines, and the last one with bytes that are no text, and too many.
+/// Returns the lines as newline-terminated bytes. The last line is returned in several versions, in which its `#` is
+/// replaced with control characters, invalid UTF-8 or an oversized string.
 fn expand_templates(templates: &[&str]) -> Vec<Vec<u8>> {
     let (before, after) = templates[templates.len() - 1].split_once('#').unwrap_or_default();
     let invalid: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
@@ -50,7 +52,7 @@ fn expand_templates(templates: &[&str]) -> Vec<Vec<u8>> {
     plain.chain(filled).map(|line| [line, vec![b'\n']].concat()).collect()
 }
 
-/// A connection on which the hello has been exchanged.
+/// Opens a connection and completes the peer handshake.
 fn connect_as_peer(lab: &Lab, node: usize) -> Connection {
     let mut connection = lab.open(node);
     let sent = connection.send(VALID_HELLO);
@@ -59,28 +61,32 @@ fn connect_as_peer(lab: &Lab, node: usize) -> Connection {
     connection
 }
 
-/// Sends this and returns all lines until the node closes the connection. It must change nothing.
+/// Sends `input`, and returns the reply lines once the node has closed the connection. Asserts that the node's state is
+/// unchanged. With `half_close`, shuts down the write half of the connection after sending.
 fn send_bad_input(lab: &Lab, node: usize, mut connection: Connection, input: &[u8], half_close: bool) -> Vec<String> {
-    let state =
-        || lab.wait_until("a status", || lab.status(node).map(|status| (status.term, status.last, status.commit)));
+    let state = || {
+        lab.wait_until("the node reports its status", || {
+            lab.status(node).map(|status| (status.term, status.last, status.commit))
+        })
+    };
     let (before, preview) =
         (state(), String::from_utf8_lossy(&input[..input.len().min(120)]).escape_debug().to_string());
-    // A long line may be refused before its end: then the rest of it cannot be written.
+    // The write may fail, because the node can reject a long line before it has arrived in full.
     let _ = connection.send_bytes(input);
     if half_close {
         let _ = connection.stream.shutdown(Shutdown::Write);
     }
     let mut bytes = Vec::new();
-    // A reset is an end too.
+    // A connection reset counts as a close.
     if let Err(error) = connection.reader.read_to_end(&mut bytes)
         && matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
     {
-        lab.fail(&format!("not closed after {preview}"));
+        lab.fail(&format!("the node did not close the connection after {preview}"));
     }
     assert_eq!(state(), before, "{preview}\n{}", lab.story());
     let reply: Vec<String> = String::from_utf8_lossy(&bytes).lines().map(str::to_string).collect();
     let are_short_errors = reply.iter().all(|line| line.starts_with("error ") && line.len() < 400);
-    assert!(reply.len() < 2 && are_short_errors, "{preview} was answered with {reply:?}");
+    assert!(reply.len() < 2 && are_short_errors, "unexpected reply to {preview}: {reply:?}");
     reply
 }
 
@@ -94,11 +100,12 @@ fn leader_and_follower_reject_bad_lines() {
             for input in expand_templates(templates) {
                 let connection = if is_peer { connect_as_peer(&lab, node) } else { lab.open(node) };
                 let reply = send_bad_input(&lab, node, connection, &input, false);
-                // If a line is refused while it arrives, the answer may be lost in a reset.
+                // If the node rejects a line that is still arriving, a connection reset may discard the reply.
                 assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
             }
         }
-        // A peer's line may be half of another: 99 of 991.
+        // The node must ignore an unterminated message from a peer, because it may be cut short: 99 could be the start
+        // of 991.
         for input in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
         {
             assert_eq!(send_bad_input(&lab, node, connect_as_peer(&lab, node), input.as_bytes(), true), [""; 0]);
@@ -111,8 +118,8 @@ fn leader_and_follower_reject_bad_lines() {
     lab.judge();
 }
 
-/// Slowly, and never a newline: bytes arrive all the time. (A message of a peer may take a minute: a test of
-/// `node::connections::deadline_reader` has that.)
+/// The client keeps sending bytes slowly, but never sends a newline. The timeout for a peer's message is one minute,
+/// and is tested in `node::connections::deadline_reader`.
 #[test]
 #[ignore = "long"]
 fn node_closes_connection_if_line_never_ends() {
@@ -129,7 +136,7 @@ fn node_closes_connection_if_line_never_ends() {
                 });
                 let is_open =
                     result.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
-                assert!(!is_open, "never closed: {prefix}…");
+                assert!(!is_open, "the connection is still open after {prefix}…");
                 assert!(reply.is_empty() || reply.starts_with(b"error "), "{}", String::from_utf8_lossy(&reply));
             });
         }

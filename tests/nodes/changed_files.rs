@@ -1,4 +1,4 @@
-//! Real nodes whose data directory changes while they run.
+//! Tests real nodes whose data directory is deleted, moved, overwritten or made inaccessible while they run.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::common::{CALM, Lab, TempDir, copy_folder};
 use crate::disk::ends_with_error;
 
+/// Asserts that the node exits with an error that reports this `change` to its files, and logs that error once.
 #[track_caller]
 fn assert_exits(lab: &mut Lab, node: usize, change: &str) {
     let (error, expected) = (ends_with_error(lab, node), format!("the file was {change} while the node was running"));
@@ -29,6 +30,7 @@ fn idle_node_exits_if_its_directory_is_deleted() {
 fn node_recovers_after_its_directory_is_moved_back() {
     let mut lab = Lab::start(1);
     lab.append("kept");
+    // There is no node 9, so its path is unused.
     let (log, moved) = (lab.wait_for_equal_logs(), lab.data_dir(9));
     fs::rename(lab.data_dir(1), &moved).unwrap();
     assert_exits(&mut lab, 1, "deleted or moved");

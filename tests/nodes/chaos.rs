@@ -1,9 +1,8 @@
-//! Chaos: `kill -9` hits random nodes, which are revived, while clients append and snapshots are made; and once more
-//! with faults ordered over the wire: cuts, delays, loss, held messages, stopped timers, pauses and crashes; and with
-//! lost and foreign disks. At the end all nodes list the same log, and it has every acknowledged string exactly once.
+//! Chaos tests: clients append strings while nodes are killed, suffer random faults, or get an empty or foreign disk.
+//! At the end, all nodes must have the same log, which must contain every acknowledged string exactly once.
 //!
-//! `CHAOS_SECONDS` (30; 20 with faults, 15 with disks) is the length, `CHAOS_SEED` repeats the choices of a run (not
-//! its timing).
+//! `CHAOS_SECONDS` sets the duration. The default is 30 for kills, 20 for faults and 15 for disks. `CHAOS_SEED` repeats
+//! the random choices of a run, but not its timing.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -18,7 +17,8 @@ use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
 
 const CLIENTS: usize = 8;
-/// The longest time for one append. With a majority alive it takes at most two elections.
+/// The time limit for one write, and for healing the cluster. While a majority is running, a write waits for at most
+/// two elections.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn env_number(variable: &str) -> Option<u64> {
@@ -29,17 +29,17 @@ fn env_number(variable: &str) -> Option<u64> {
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
-    // A log of about ten entries becomes a snapshot.
+    // The nodes take a snapshot after about ten entries.
     let mut lab = Lab::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
     let log = run_chaos(&mut lab, 30, kill_and_restart_nodes);
     for node in 1..=3 {
-        let status = lab.wait_until("the log is short again", || {
-            // It grows to twice the snapshot, beside the entries with which its file began.
+        let status = lab.wait_until("the log is compacted", || {
+            // The log grows to twice the size of the snapshot, plus the entries that were copied into its new file.
             lab.status(node).filter(|status| status.log_bytes <= 3 * status.snapshot_bytes.max(1000))
         });
         assert!(status.snapshot.index > 0 && status.log_len == status.last.index - status.snapshot.index, "{status:?}");
     }
-    // From the disk alone.
+    // Restart all nodes, so that they must recover the log from disk.
     (1..=3).for_each(|node| lab.kill(node));
     (1..=3).for_each(|node| lab.start_node(node));
     assert!(lab.wait_for_equal_logs() == log, "{}", lab.story());
@@ -55,8 +55,9 @@ fn writes_survive_random_faults_exactly_once() {
     lab.judge();
 }
 
-/// Kills, lost disks with `readmit`, and starts on the data directory of another cluster, whose lines are of another
-/// log. A disk is lost only when data.md's rule allows it.
+/// Kills nodes, wipes their disks and readmits them, and starts them on a data directory of another cluster. A disk is
+/// wiped only while all nodes are up and trusted, as `client/docs/data.md` requires. The log output is not checked for
+/// violations, because some of its lines describe the other cluster's log.
 #[test]
 #[ignore = "long"]
 fn writes_survive_disk_replacement_exactly_once() {
@@ -81,7 +82,6 @@ fn writes_survive_disk_replacement_exactly_once() {
     });
 }
 
-/// Starts dead nodes.
 fn restart_dead_nodes(lab: &mut Lab, mut should_restart: impl FnMut(usize) -> bool) {
     for node in 1..=lab.size() {
         if !lab.runs(node) && should_restart(node) {
@@ -90,7 +90,7 @@ fn restart_dead_nodes(lab: &mut Lab, mut should_restart: impl FnMut(usize) -> bo
     }
 }
 
-/// For a while; then the node gets its own directory back.
+/// Runs the node on a copy of `foreign_dir` for a random time, and then restarts it on its own directory.
 fn start_on_foreign_disk(lab: &mut Lab, node: usize, foreign_dir: &Path, rng: &mut Random) {
     lab.kill(node);
     let (data_dir, saved_dir) = (lab.data_dir(node), lab.data_dir(node).with_extension("kept"));
@@ -105,7 +105,8 @@ fn start_on_foreign_disk(lab: &mut Lab, node: usize, foreign_dir: &Path, rng: &m
     lab.start_node(node);
 }
 
-/// Clients write during the faults; then all nodes are healed, and have what was acknowledged. Returns their log.
+/// Calls `inject_faults` repeatedly while clients write. Then heals the cluster, checks that the log consists of
+/// exactly the acknowledged strings, and returns the log.
 fn run_chaos(lab: &mut Lab, default_seconds: u64, mut inject_faults: impl FnMut(&mut Lab, &mut Random)) -> Vec<String> {
     let seconds = env_number("CHAOS_SECONDS").unwrap_or(default_seconds);
     let seed = env_number("CHAOS_SEED").unwrap_or_else(|| Random::from_os().next_u64());
@@ -134,18 +135,18 @@ fn run_chaos(lab: &mut Lab, default_seconds: u64, mut inject_faults: impl FnMut(
     });
     let mut written = written.unwrap_or_else(|error| lab.fail(&format!("CHAOS_SEED={seed}: {error}"))).concat();
     written.sort();
-    // Every client has waited for its last answer, so there is nothing else.
+    // Every client has waited for its last reply, so the log cannot contain unacknowledged strings.
     let expected: Vec<String> = written.iter().map(|(id, text)| format!("{id} \"{text}\"")).collect();
     let log = lab.wait_for_equal_logs();
     let mismatch = log.iter().zip(&expected).find(|(actual, expected)| actual != expected);
     if log.is_empty() || log.len() != expected.len() || mismatch.is_some() {
-        lab.fail(&format!("{} strings for {} answers, first {mismatch:?}", log.len(), expected.len()));
+        lab.fail(&format!("{} strings, {} acknowledged, first mismatch: {mismatch:?}", log.len(), expected.len()));
     }
     println!("{} appends of {CLIENTS} clients acknowledged, newest term {}", log.len(), lab.newest_term());
     log
 }
 
-/// Each string, and its place in the log.
+/// Appends strings until `stop` is set. Returns each string with the id of its entry.
 fn write_until_stopped(
     stop: &AtomicBool,
     nodes: Vec<SocketAddr>,
@@ -156,13 +157,13 @@ fn write_until_stopped(
     while !stop.load(Ordering::Relaxed) {
         let text = format!("client {client_index} string {}", written.len());
         written.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
-        // The log grows much faster than the state, so a snapshot is nearly always under way.
+        // Overwriting one key makes the log grow much faster than the state, so snapshots are frequent.
         client.write("put", &key_and_value, Instant::now() + RECOVERY_TIMEOUT)?;
     }
     Ok(written)
 }
 
-/// The faults that can be ordered, without heal. Each comes equally often.
+/// The faults to inject. Each is used equally often.
 const FAULT_KINDS: [&str; 13] = [
     "cut",
     "cut --from",
@@ -179,9 +180,11 @@ const FAULT_KINDS: [&str; 13] = [
     "crash --for",
 ];
 
-/// Faults in random order. A node that is away by order is left alone until it is back.
+/// Injects faults in random order.
 struct FaultInjector {
+    /// The fault kinds that have not been used since this list was last refilled.
     remaining_kinds: Vec<&'static str>,
+    /// The time at which each node's pause or timed crash is over. The node gets no further faults until then.
     down_until: [Instant; 3],
 }
 
@@ -190,7 +193,7 @@ impl FaultInjector {
         FaultInjector { remaining_kinds: Vec::new(), down_until: [Instant::now(); 3] }
     }
 
-    /// Waits a little, then orders one to three faults, and may heal and revive.
+    /// Injects up to three faults after a random delay. After another delay, restarts or heals some of the nodes.
     fn run_round(&mut self, lab: &mut Lab, rng: &mut Random) {
         thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1000)));
         for _ in 0..=rng.below(3) {
@@ -236,21 +239,21 @@ impl FaultInjector {
     }
 }
 
-/// Orders a fault; false if the node is not there: it may have just crashed, or not be back yet.
+/// Injects a fault. Returns false if the node is unreachable, because it has just crashed or is still restarting.
 fn try_inject(lab: &Lab, node: usize, fault: &str) -> bool {
     let reply = lab.fault(node, fault).unwrap_or_default();
     assert!(reply.is_empty() || reply == "ok fault", "node {node}: {fault}: {reply}");
     !reply.is_empty()
 }
 
-/// Collects a node that has exited. Only the fault `crash` may have caused that.
+/// Reaps the node's process if it has exited. The only valid cause is the `crash` fault, whose exit code is 137.
 fn reap_if_exited(lab: &mut Lab, node: usize) {
     if let Some(status) = lab.ended(node) {
         assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", lab.errors(node));
     }
 }
 
-/// Revives dead nodes, and waits until all are back and healed.
+/// Restarts dead nodes, and clears the faults on all nodes.
 fn heal_all(lab: &mut Lab) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     for node in 1..=3 {
@@ -259,23 +262,24 @@ fn heal_all(lab: &mut Lab) {
             if !lab.runs(node) {
                 lab.start_node(node);
             }
-            assert!(Instant::now() < deadline, "node {node} does not come back");
+            assert!(Instant::now() < deadline, "node {node} did not recover");
             thread::sleep(Duration::from_millis(20));
         }
     }
 }
 
-/// Waits a little, then kills a node, two, or all, and revives some dead ones.
+/// Kills one, two or all three nodes after a random delay, and then restarts some of the dead nodes.
 fn kill_and_restart_nodes(lab: &mut Lab, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
     (1..=3).for_each(|node| reap_if_exited(lab, node));
+    // The array weights the number of kills.
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][rng.below(10) as usize] {
         let running = lab.running();
         if !running.is_empty() {
             lab.kill(running[rng.below(running.len() as u64) as usize]);
         }
     }
-    // Sometimes at once, sometimes after the others have gone on without it.
+    // Vary the downtime, so that the other nodes sometimes make progress before the restart.
     thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1500)));
     restart_dead_nodes(lab, |_| rng.below(4) > 0);
 }

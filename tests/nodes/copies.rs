@@ -1,4 +1,5 @@
-//! Nodes that start from copies of their data directories, with real processes.
+//! Tests real nodes that start from copies of their data directories, such as backups. Besides the log, a data
+//! directory contains the file `committed`, which holds the id of the node's last committed entry.
 
 use std::fs;
 use std::process::Stdio;
@@ -8,19 +9,20 @@ use crate::missing_entry::{append_everywhere, kill_all};
 
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-/// The directories of all nodes become those of the backup.
+/// Kills all nodes, and replaces their data directories with the copies in `backup`.
 fn restore(lab: &mut Lab, backup: &TempDir) {
     for node in lab.running() {
         lab.kill(node);
     }
     for node in 1..=3 {
-        fs::remove_dir_all(lab.data_dir(node)).expect("a directory");
+        fs::remove_dir_all(lab.data_dir(node)).expect("the data directory exists");
         copy_folder(&backup.path().join(node.to_string()), &lab.data_dir(node));
     }
 }
 
-/// The copy of node_3 is the newest. The two others elect a leader before it starts. Then the steps of
-/// client/docs/data.md, "Copies of a running cluster", bring everything back.
+/// Restores a backup in which node_3 has the newest copy. If the other two nodes elect a leader before node_3 starts,
+/// node_3 reports a conflict. Starting node_3 first recovers all entries, as "Copies of a running cluster" in
+/// `client/docs/data.md` describes.
 fn check_restore_of_running_cluster(snapshot_log_bytes: &str) {
     let mut lab = Lab::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
     lab.wait_for_trust();
@@ -32,7 +34,7 @@ fn check_restore_of_running_cluster(snapshot_log_bytes: &str) {
     (1..9).for_each(|number| _ = lab.append(&format!("new {number}")));
     let last_entry = lab.append("new 9");
     let full_log = lab.wait_for_equal_logs();
-    lab.wait_until("node_3 notes what is committed", || {
+    lab.wait_until("node_3 has saved its last committed entry", || {
         let content = fs::read_to_string(lab.data_dir(3).join("committed")).ok()?;
         content.starts_with(&format!("{last_entry} ")).then_some(())
     });
@@ -51,11 +53,12 @@ fn check_restore_of_running_cluster(snapshot_log_bytes: &str) {
         stdout.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "),
         "{stdout}"
     );
+    // The leader is node 1 or 2. Kill the other of the two, so that a commit would need node_3.
     lab.kill(3 - leader);
     let output = played::client(&[&lab.peers()], &["--timeout", "2", "append", "on one node"]);
     assert_eq!(output.status.code(), Some(1), "{}\n{}", played::text(&output.stdout), lab.story());
     assert_eq!(lab.lines_with(3, "has a conflicting log").len(), 1, "{}", lab.story());
-    assert_eq!(lab.status(3).map(|status| status.last), Some(last_entry), "it keeps its data");
+    assert_eq!(lab.status(3).map(|status| status.last), Some(last_entry), "node_3 must keep its log");
 
     restore(&mut lab, &backup);
     [3, 1].into_iter().for_each(|node| lab.start_node(node));
@@ -77,7 +80,8 @@ fn newest_copy_is_restored_with_snapshot() {
     check_restore_of_running_cluster("256");
 }
 
-/// Follows the same steps if the older of the two started copies has a file `committed` that is newer than every log.
+/// Starts the newest copy together with an older one, whose file `committed` refers to an entry that no log contains.
+/// No leader is elected until that file is deleted.
 #[test]
 fn newest_copy_wins_after_stale_committed_file_is_deleted() {
     let (mut lab, backup) = (Lab::start_with(3, &TIMERS), TempDir::new());
@@ -108,7 +112,8 @@ fn newest_copy_wins_after_stale_committed_file_is_deleted() {
     assert_eq!(lab.wait_for_equal_logs()[..full_log.len()], full_log, "{}", lab.story());
 }
 
-/// The backup is copied over a directory with a newer snapshot. The node says what it removes, and its advice works.
+/// The backup is copied over a directory that has a newer snapshot. The node must log which files it removes. Restoring
+/// into an empty directory, as its message advises, must work.
 #[test]
 fn node_reports_removing_files_of_older_backup() {
     let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
@@ -125,14 +130,14 @@ fn node_reports_removing_files_of_older_backup() {
     lab.wait_for_lines(1, ": removed wal.1, which snapshot.2 replaces. If the removed files came from a backup", 1);
 
     lab.kill(1);
-    fs::remove_dir_all(lab.data_dir(1)).expect("a directory");
+    fs::remove_dir_all(lab.data_dir(1)).expect("the data directory exists");
     copy_folder(backup.path(), &lab.data_dir(1));
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs(), backed_up_log);
 }
 
-/// A second process runs with a copy of the directory. Nothing that it says differs, but the two replace each other's
-/// connections.
+/// A second process runs on a copy of a follower's directory. Both send the same handshake, so the leader can detect
+/// them only because they keep replacing each other's connection.
 #[test]
 fn leader_reports_two_processes_with_copied_directory() {
     let lab = Lab::start_with(3, &TIMERS);
@@ -148,6 +153,6 @@ fn leader_reports_two_processes_with_copied_directory() {
     lab.wait_for_lines(leader, &expected, 1);
     let lines = lab.lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
-    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "both addresses: {}", lines[0]);
+    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
     lab.append("the rest goes on");
 }

@@ -1,6 +1,6 @@
-//! The cost of a node, in counts, never in time: disk syncs, messages and bytes for each committed entry, messages for
-//! each heartbeat, bytes of snapshots for each byte of the log. It prints the numbers:
-//! `cargo test --test nodes counts -- --include-ignored --nocapture`.
+//! Checks the resource usage of real nodes: disk syncs, messages, bytes sent and written, and memory. The tests count
+//! instead of measuring time. To print the numbers, run:
+//! `cargo test --test nodes resource_usage -- --include-ignored --nocapture`.
 
 use std::thread;
 use std::time::Duration;
@@ -13,18 +13,19 @@ use crate::common::proc_figure;
 use raft_lab::event::{Event, Fact};
 use raft_lab::wire::client::NodeStatus;
 
-/// Nothing may disturb the leader here.
+/// The election timeout is long enough to avoid unplanned elections.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "2000-4000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 fn status(lab: &Lab, node: usize) -> NodeStatus {
-    lab.status(node).unwrap_or_else(|| lab.fail(&format!("node {node} tells no status")))
+    lab.status(node).unwrap_or_else(|| lab.fail(&format!("node {node} did not report its status")))
 }
 
 fn statuses(lab: &Lab) -> Vec<NodeStatus> {
     (1..=lab.size()).map(|node| status(lab, node)).collect()
 }
 
-/// Requests collect while a sync runs. Without a minimum time for it, a fast disk on a busy machine gets small batches.
+/// A node batches the requests that arrive during a sync. The test adds 20 ms to each sync, because a fast disk on a
+/// busy machine would get only small batches.
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
@@ -44,14 +45,17 @@ fn concurrent_appends_share_syncs_and_messages() {
             let nodes = nodes.clone();
             scope.spawn(move || {
                 let mut client = Appender::new(nodes, leader - 1);
-                // One at a time: a batch holds only requests of different clients in the same moment.
+                // Each client has one request in flight, so a batch can only combine requests of different clients.
                 (0..APPENDS).try_for_each(|sequence| {
                     client.append(&format!("{number}:{sequence}"), Instant::now() + PATIENCE).map(drop)
                 })
             })
         };
         let clients: Vec<_> = (0..CLIENTS).map(spawn_client).collect();
-        clients.into_iter().map(|client| client.join().unwrap_or_else(|_| Err("panicked".to_string()))).collect()
+        clients
+            .into_iter()
+            .map(|client| client.join().unwrap_or_else(|_| Err("a client panicked".to_string())))
+            .collect()
     });
     if let Some(error) = results.into_iter().find_map(Result::err) {
         lab.fail(&error);
@@ -61,23 +65,24 @@ fn concurrent_appends_share_syncs_and_messages() {
     for (before, after) in before.iter().zip(statuses(lab)) {
         let (syncs, entries) = (after.syncs - before.syncs, after.commit - before.commit);
         let ratio = syncs as f64 / entries as f64;
-        println!("{} {}: {syncs} syncs for {entries} committed entries: {ratio:.3} each", after.node, after.role);
+        println!("{} {}: {syncs} syncs for {entries} committed entries: {ratio:.3} per entry", after.node, after.role);
         assert!(syncs * 4 < entries, "{syncs} syncs for {entries} entries\n{}", lab.story());
         let written = after.entries.zip(before.entries).map(|(after, before)| after - before);
-        assert_eq!(written, Some(entries), "each is written once\n{}", lab.story());
+        assert_eq!(written, Some(entries), "each entry must be written once\n{}", lab.story());
         let bytes = after.sent_bytes.unwrap() - before.sent_bytes.unwrap();
         let sent = after.sent - before.sent;
-        println!("  {sent} messages, {bytes} bytes: {:.1} an entry", bytes as f64 / entries as f64);
+        println!("  {sent} messages, {bytes} bytes: {:.1} per entry", bytes as f64 / entries as f64);
         assert!(sent < entries, "{sent} messages for {entries} entries\n{}", lab.story());
-        // An entry crosses the wire once to each peer: some 47 bytes with its session, id and word.
+        // The leader sends each entry once to each of its two peers. An entry takes about 47 bytes, including its
+        // session, id and command name. The limits are 64 bytes per entry and 160 bytes of overhead per message.
         let entry_bytes = if after.node.0 == leader as u64 { 2 * 64 * entries } else { 0 };
         assert!(bytes <= entry_bytes + 160 * sent, "{bytes} bytes in {sent} messages\n{}", lab.story());
     }
     lab.judge();
 }
 
-/// Each snapshot is written whole. The next one is due when the log is twice as long as the last one, so all snapshots
-/// together have one and a half times the bytes of the last one.
+/// Each snapshot contains the whole state. The next one is due when the log is twice as large as the last snapshot, so
+/// all snapshots together are about 1.5 times as large as the last one. The test allows a factor of 12/7.
 #[test]
 fn snapshot_write_amplification_is_bounded() {
     let lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
@@ -90,14 +95,16 @@ fn snapshot_write_amplification_is_bounded() {
         let bytes = events.map(|event| if let Fact::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
     };
-    let sizes = lab.wait_until("snapshots", || Some(snapshot_sizes(&lab)).filter(|sizes| sizes.len() >= 3));
+    let sizes =
+        lab.wait_until("three snapshots are logged", || Some(snapshot_sizes(&lab)).filter(|sizes| sizes.len() >= 3));
     let (total, last) = (sizes.iter().sum::<u64>(), sizes[sizes.len() - 1]);
     println!("snapshots of {sizes:?} bytes: {:.2} times the last one", total as f64 / last as f64);
     assert!(total * 7 <= last * 12, "{sizes:?}");
     lab.judge();
 }
 
-/// The opening of a log file names five disks, and is longer than the lowest limit alone.
+/// In a cluster of five, each new log file starts with records for five disks. These alone exceed the minimum of
+/// `SNAPSHOT_LOG_BYTES`, but must not trigger another snapshot.
 #[test]
 fn minimum_log_limit_does_not_snapshot_every_entry() {
     const STRINGS: usize = 24;
@@ -109,11 +116,11 @@ fn minimum_log_limit_does_not_snapshot_every_entry() {
     assert!(0 < snapshots && snapshots <= STRINGS / 3, "{snapshots} snapshots: {}", lab.story());
 }
 
-/// The most that a node uses, in KiB: memory, and disk.
+/// Returns the highest memory usage and the highest disk usage of any node, in KiB.
 #[cfg(target_os = "linux")]
 fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
-    // Blocks of 512 bytes, as `du` counts: the log file's length is set ahead of its content. A file may be deleted
-    // while its directory is read.
+    // Count blocks of 512 bytes, as `du` does, because the log file is extended beyond its content in advance. A file
+    // may be deleted while the directory is being read.
     let disk = |node| {
         let files = fs::read_dir(lab.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
         files.filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks() / 2)).sum()
@@ -122,7 +129,8 @@ fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
     (nodes().map(|node| proc_figure(lab, node, "VmRSS")).max().unwrap_or(0), nodes().map(disk).max().unwrap_or(0))
 }
 
-/// History grows tenfold after the first look; memory and disk do not.
+/// Sends 300,000 puts for 100 keys. The number of entries grows tenfold after the first sample, but memory and disk
+/// usage must not grow with it.
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
@@ -136,25 +144,31 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
         let lines: String = (round * BATCH..(round + 1) * BATCH).map(put).collect();
         assert!(connection.send(&lines).is_ok());
         (0..BATCH).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
-        // Lines that this test has not read yet take memory in the node. Only an idle node's last line is a heartbeat.
+        // Unread log lines use memory in the node, so wait for them. A heartbeat is the last line only when the node is
+        // idle.
         for node in (1..=3).filter(|_| round % 20 == 0) {
-            lab.wait_until("its lines", || lab.last_line(node).contains(" HEARTBEAT ").then_some(()));
+            lab.wait_until("the node has printed all pending lines", || {
+                lab.last_line(node).contains(" HEARTBEAT ").then_some(())
+            });
         }
         samples.extend((round % 60 == 0).then(|| max_memory_and_disk(&lab)));
     }
-    println!("KiB of memory and of disk, at each tenth: {samples:?}");
+    println!("(memory, disk) in KiB after each tenth of the run: {samples:?}");
     let memory = |samples: &[(u64, u64)]| samples.iter().map(|(memory, _)| *memory).max();
     assert!(memory(&samples[5..]) < memory(&samples[..5]).map(|peak| 2 * peak), "{samples:?}");
-    // Steady growth would at most double the peak, so it needs its own check.
+    // A steady leak would at most double the peak, so it needs its own check. In at least three intervals between
+    // samples, memory must grow by less than a third of the data written.
     let kib_per_interval = (60 * BATCH * 100 / 1024) as u64;
     let flat_intervals = samples.windows(2).filter(|pair| pair[1].0 < pair[0].0 + kib_per_interval / 3).count();
     assert!(flat_intervals >= 3, "{samples:?}");
     assert!(samples.iter().all(|(_, disk)| *disk < 16 * 1024), "{samples:?}");
 }
 
-/// The strings are in memory once: a snapshot is written from a copy of the state machine, which shares them. One of
-/// nothing but long strings is made only while they are few. Then the log goes on in more files, and a start reads one
-/// at a time. It applies ten thousand entries in a step, and begins no file meanwhile.
+/// A snapshot is written from a copy of the state machine that shares its strings with the original. If the state
+/// consists of long strings, snapshots stop once it is large, and the log continues in additional files.
+///
+/// A restarted node reads one log file at a time. It applies 10,000 entries per step, and must not start a new file
+/// between the steps.
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
@@ -171,6 +185,7 @@ fn long_strings_are_not_duplicated_in_memory() {
     let assert_peak_memory = |lab: &Lab, extra_kib: u64| {
         let peak = proc_figure(lab, 1, "VmHWM");
         println!("{} KiB of strings, at most {peak} KiB resident", bytes / 1024);
+        // The limit is 1.3 times the size of the strings, plus 8 MiB and `extra_kib`.
         assert!(peak * 10 <= bytes / 1024 * 13 + 80 * 1024 + extra_kib * 10, "{}", lab.story());
     };
     assert_peak_memory(&lab, 0);
@@ -185,7 +200,7 @@ fn long_strings_are_not_duplicated_in_memory() {
     lab.start_node(1);
     lab.wait_for_leader();
     assert_eq!(lab.wait_for_equal_logs().len(), STRINGS);
-    // The longer of its two log files has twice the bytes of the snapshot.
+    // The node reads the larger of its two log files into memory. That file is twice as large as the snapshot.
     assert_peak_memory(&lab, 2 * snapshot_bytes / 1024);
     assert_eq!(files(&lab), before);
     lab.judge();
@@ -196,8 +211,8 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
     let lab = Lab::start_with(3, &STABLE_TIMERS);
     lab.append("only");
-    // A cluster with an election in between is not idle. There should be none, but a busy machine may hold a process up
-    // for seconds.
+    // Repeat the measurement if an election interrupts it. This can happen if a busy machine stalls a process for
+    // seconds.
     for _ in 0..5 {
         let leader = lab.wait_for_leader();
         lab.wait_for_equal_logs();
@@ -206,11 +221,11 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let is_received = |event: &Event| matches!(event.fact, Fact::HeartbeatReceived { .. });
         let logged_heartbeats = |lab: &Lab, node| lab.count(node, if node == leader { is_sent } else { is_received });
 
-        // A node counts first and logs after that. So the lines before the first status and after the last one limit
-        // the number of messages between them, except for the one under way.
+        // A node counts a message before it logs it. The heartbeats logged between `before` and `after` therefore bound
+        // the messages counted between the two statuses, except for one heartbeat that may be in progress.
         let before: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&lab, node)).collect();
         let first = statuses(&lab);
-        lab.wait_until("heartbeats", || {
+        lab.wait_until("enough heartbeats are logged", || {
             (logged_heartbeats(&lab, leader) >= before[leader - 1] + HEARTBEATS).then_some(())
         });
         let last = statuses(&lab);
@@ -224,12 +239,20 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
             let heartbeats = (after[node - 1] - before[node - 1]) as u64;
             let peers = if node == leader { 2 } else { 1 };
             println!("node_{node} {}: {messages} messages, {heartbeats} heartbeats", last[node - 1].role);
-            assert!(messages <= peers * (heartbeats + 1), "{messages} for {heartbeats}\n{}", lab.story());
-            assert!(messages + peers * 2 >= peers * heartbeats, "{messages} for {heartbeats}\n{}", lab.story());
+            assert!(
+                messages <= peers * (heartbeats + 1),
+                "{messages} messages, {heartbeats} heartbeats\n{}",
+                lab.story()
+            );
+            assert!(
+                messages + peers * 2 >= peers * heartbeats,
+                "{messages} messages, {heartbeats} heartbeats\n{}",
+                lab.story()
+            );
         }
         return lab.judge();
     }
-    lab.fail("an election each time");
+    lab.fail("an election interrupted every attempt");
 }
 
 #[test]
@@ -246,20 +269,25 @@ fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
         let before = heartbeats(&lab);
         lab.kill(follower);
         lab.start_node(follower);
-        lab.wait_until("it hears the leader", || (heartbeats(&lab) > before).then_some(()));
+        lab.wait_until("the follower receives a heartbeat", || (heartbeats(&lab) > before).then_some(()));
     }
-    // Each time at most one extra heartbeat, and the messages that find the end of its log. The passing time costs the
-    // usual heartbeats to both peers.
+    // Each restart costs at most one extra heartbeat, plus the messages that find the end of the follower's log. The
+    // leader also sends its regular heartbeats to both peers.
     let after = status(&lab, leader);
     let logged_heartbeats = lab.count(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
     println!("{} messages, {logged_heartbeats} heartbeats, {ROUNDS} reconnects", after.sent);
     assert!(
         after.sent <= 2 * (logged_heartbeats + 1) + 6 * ROUNDS + 20,
-        "{} for {logged_heartbeats}\n{}",
+        "{} messages, {logged_heartbeats} heartbeats\n{}",
         after.sent,
         lab.story()
     );
-    assert_eq!((after.syncs, after.term), (syncs, 1), "it wrote for it\n{}", lab.story());
+    assert_eq!(
+        (after.syncs, after.term),
+        (syncs, 1),
+        "the leader synced its disk or changed its term\n{}",
+        lab.story()
+    );
     assert_eq!(lab.leader(), Some(leader));
     lab.judge();
 }

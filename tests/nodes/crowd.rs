@@ -1,6 +1,7 @@
-//! Expensive callers: very many, idle ones, ones that never read, ones that send half a line or long lines, and readers
-//! of a long list. No client can make a node slow or large.
-#![cfg(target_os = "linux")] // what a process costs is read from /proc
+//! Checks that clients cannot make a node slow or exhaust its memory. The tests use very many clients, idle clients,
+//! clients that never read, unfinished long lines, and readers of a long list. A *slot* is one of the limited number of
+//! client connections that a node accepts.
+#![cfg(target_os = "linux")] // resource usage is read from /proc
 
 use std::fs;
 use std::io::{BufRead, ErrorKind, Read, Write};
@@ -14,9 +15,9 @@ use std::time::{Duration, Instant};
 use crate::common::{Connection, Lab, PATIENCE, PATIENT, copy_program, limited, played, proc_figure, started_by};
 use crate::lab_client::{SET_5, answer};
 
-/// The tests play node 3.
+/// The handshake with which a test poses as node 3.
 const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
-/// A node alone, with calm timers.
+/// Timers for tests that observe a single node.
 const SINGLE_NODE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
 
 fn send_request(connection: &mut Connection, line: &str) -> String {
@@ -36,26 +37,32 @@ fn unfinished_long_lines_use_bounded_memory() {
     let mut connections = Vec::new();
     for _ in 0..count {
         let mut connection = lab.open(1);
-        // Without memory for it, the node does not take it all.
+        // The write may time out, because the node stops reading when its memory for long lines is used up.
         let _ = connection.stream.set_write_timeout(Some(Duration::from_millis(50)));
         let _ = connection.send_bytes(partial_line.as_bytes());
         connections.push(connection);
         if connections.len() % 100 == 0 {
             let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(before);
-            assert!(growth_kib < 100 * 1024, "{} lines cost {growth_kib} KiB", connections.len());
+            assert!(growth_kib < 100 * 1024, "{} unfinished lines use {growth_kib} KiB", connections.len());
         }
     }
-    println!("{count} unfinished lines: {} KiB more resident", proc_figure(&lab, 1, "VmRSS").saturating_sub(before));
-    assert!(send_request(&mut lab.open(1), "append \"short\"").starts_with("ok "), "short lines have room");
+    println!(
+        "{count} unfinished lines: resident memory grew by {} KiB",
+        proc_figure(&lab, 1, "VmRSS").saturating_sub(before)
+    );
+    assert!(
+        send_request(&mut lab.open(1), "append \"short\"").starts_with("ok "),
+        "a short request must still succeed"
+    );
     drop(connections);
     let long_request = format!("append \"{}\"", "y".repeat(60_000));
-    lab.wait_until("room for a long line", || {
+    lab.wait_until("a long request succeeds", || {
         send_request(&mut lab.open(1), &long_request).starts_with("ok ").then_some(())
     });
     lab.judge();
 }
 
-/// With 200 files there are some 90 places.
+/// A limit on open files that leaves a node about 90 slots.
 const LOW_FILE_LIMIT: &str = "200";
 
 #[test]
@@ -64,8 +71,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     require_open_files(550);
     let mut lab = Lab::prepare(3, &PATIENT);
     start_with_file_limit(&mut lab, 1, LOW_FILE_LIMIT);
-    lab.wait_until("node 1 answers", || lab.status(1));
-    // Three times as many clients as places: each one is served, and the first ones have lost their places.
+    lab.wait_until("node 1 reports its status", || lab.status(1));
+    // Connect three times as many clients as there are slots. Each must be served, which evicts the oldest ones.
     let mut clients: Vec<Connection> = Vec::new();
     for number in 0..300 {
         let mut client = lab.open(1);
@@ -73,11 +80,11 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
         assert!(response.starts_with("status node="), "client {number}: {response}");
         clients.push(client);
     }
-    assert_eq!(clients[0].line().ok().as_deref(), Some(""), "the longest idle one was closed");
+    assert_eq!(clients[0].line().ok().as_deref(), Some(""), "the oldest idle client must be disconnected");
     assert!(send_request(&mut clients[299], "status").starts_with("status node="));
     assert!(lab.lines_with(1, "refused ").is_empty(), "{}", lab.story());
-    // A client in the middle of a line keeps its place. The test cannot see when a node has read half a line, nor when
-    // it has noticed that a client left: it goes on until a client finds no place.
+    // A client in the middle of a line keeps its slot. The test cannot see when the node has read a partial line or
+    // noticed a disconnect, so it adds such clients until a new one is refused.
     let mut mid_line_clients: Vec<Connection> = Vec::new();
     let (output, refusal) = loop {
         for _ in 0..10 {
@@ -85,7 +92,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
             let _ = client.send_bytes(b"append \"");
             mid_line_clients.push(client);
         }
-        // A connection is idle until the node has read from it, so a probe that follows at once may always evict one.
+        // A connection counts as idle until the node has read from it. Without this delay, the next request might
+        // always find an idle connection to evict.
         thread::sleep(Duration::from_millis(mid_line_clients.len() as u64));
         let response = send_request(&mut lab.open(1), "status");
         if response.starts_with("error ") {
@@ -94,22 +102,22 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
                 break (output, response);
             }
         }
-        assert!(mid_line_clients.len() < 250, "{response}");
+        assert!(mid_line_clients.len() < 250, "no client was refused: {response}");
     };
-    // The client names the fix, the port says the same, and the log has few lines for all refusals.
+    // The `client` program, the raw reply and the log output must all report the cause.
     played::gave_up(&output, &["too many clients are connected"]);
     assert!(refusal.starts_with("error too-many-connections "), "{refusal}");
-    println!("{} half lines with {LOW_FILE_LIMIT} files; then: {refusal}", mid_line_clients.len());
+    println!("{} clients filled a node limited to {LOW_FILE_LIMIT} files: {refusal}", mid_line_clients.len());
     lab.wait_for_lines(1, "connections: too many active client connections", 1);
-    // A peer still finds its place.
+    // A peer can still connect.
     let mut peer = lab.open(1);
     assert!(send_request(&mut peer, HELLO).starts_with("hello node_1 of 3 disk="));
     drop((mid_line_clients, clients));
-    lab.wait_until("a free place", || lab.status(1));
+    lab.wait_until("a client slot is free", || lab.status(1));
     lab.judge();
 }
 
-/// Python sends a call again if the connection closes without an answer: the string would be there twice.
+/// Python resends an XML-RPC call if the connection closes without a response, which would append the string twice.
 #[test]
 #[ignore = "needs prlimit"]
 fn pending_xml_rpc_call_is_not_evicted() {
@@ -131,13 +139,13 @@ fn pending_xml_rpc_call_is_not_evicted() {
         })
         .collect();
     lab.resume_all(&others);
-    // It is 0 if the leader has lost its followers meanwhile.
+    // The response is the HTTP status and the call's result. The result is 0 (false) if the leader has stepped down.
     let response = answer(&mut rpc_client);
     assert!(["200 1", "200 0"].contains(&response.as_str()), "{response}");
 }
 
-/// Many clients read the list in a loop. It prints what that costs:
-/// `READERS=400 STRINGS=65000 cargo test --profile long --test nodes crowd::readers -- --ignored --nocapture`
+/// Many clients read a long list in a loop. To print the latency and memory usage, run:
+/// `READERS=400 STRINGS=65000 cargo test --profile long --test nodes many_list_readers -- --ignored --nocapture`
 #[test]
 #[ignore = "long, needs prlimit"]
 fn many_list_readers_keep_leader_responsive_and_small() {
@@ -199,20 +207,20 @@ fn many_list_readers_keep_leader_responsive_and_small() {
     let (median, slowest) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
     let (pages, refused) = (pages.load(Ordering::Relaxed), refused.load(Ordering::Relaxed));
     println!(
-        "{readers} readers of {strings} strings, {pages} pages in 6 s and {refused} refused: status after {median:?} at the median, {slowest:?} at \
-         the most, of {} questions; the leader {peak_kib} KiB resident",
+        "{readers} readers of {strings} strings, {pages} pages in 6 s and {refused} refused; status latency: \
+         median {median:?}, maximum {slowest:?}, {} requests; leader's resident memory: {peak_kib} KiB",
         latencies.len()
     );
     assert!(pages > readers, "only {pages} pages");
-    assert_eq!(lab.leaders(), leaders_before, "no election\n{}", lab.story());
+    assert_eq!(lab.leaders(), leaders_before, "unexpected election\n{}", lab.story());
     assert!(peak_kib < 150 * 1024, "{peak_kib} KiB");
     // The limit is generous, because other tests run at the same time.
     assert!(median < Duration::from_secs(1), "{median:?}");
     lab.judge();
 }
 
-/// Raises the limit on open files, and fails the test if it does not allow so many connections. std has no function
-/// for that, but util-linux has `prlimit`.
+/// Raises this process's limit on open files, and fails the test if the limit is too low for `connections`. This uses
+/// `prlimit` from util-linux, because std cannot set the limit.
 fn require_open_files(connections: usize) {
     let limits = || {
         let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
@@ -230,7 +238,7 @@ fn require_open_files(connections: usize) {
     assert!(limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
 }
 
-/// Starts a node with this limit on open files: a number, or `hard`.
+/// Starts a node with a limit on open files. `limit` is a number, or "hard" for the hard limit.
 fn start_with_file_limit(lab: &mut Lab, node: usize, limit: &str) {
     let limit = if limit == "hard" { "$(ulimit -Hn)" } else { limit };
     let command = limited(&lab.command(node), &format!("ulimit -n {limit}"));
@@ -240,7 +248,7 @@ fn start_with_file_limit(lab: &mut Lab, node: usize, limit: &str) {
 #[test]
 #[ignore = "needs prlimit"]
 fn node_reports_reaching_thread_limit() {
-    // The limit does not apply to root, so root runs the node as another user.
+    // The thread limit does not apply to root. If the test runs as root, it starts the node as another user.
     const UNPRIVILEGED_UID: u32 = 61_234;
     let user = Command::new("true").uid(UNPRIVILEGED_UID).status().is_ok().then_some(UNPRIVILEGED_UID);
     let as_user = |mut command: Command| {
@@ -251,7 +259,7 @@ fn node_reports_reaching_thread_limit() {
     };
     let mut lab = Lab::prepare(3, &SINGLE_NODE_TIMERS);
     let (command, data_dir) = (lab.command(1), lab.data_dir(1));
-    // That user may not reach the directory of the build.
+    // Copy the binary, because that user may have no access to the build directory.
     let program = data_dir.with_file_name("node");
     copy_program("node", &program);
     fs::create_dir_all(&data_dir).and_then(|()| chown(&data_dir, user, None)).unwrap();
@@ -277,9 +285,9 @@ fn check_idle_connections(connections: usize) {
     require_open_files(connections);
     let (memory, threads) = (proc_figure(&lab, 1, "VmRSS"), proc_figure(&lab, 1, "Threads"));
     let wait_for_threads = |count: usize| {
-        lab.wait_until("a thread for each", || {
+        lab.wait_until("each connection has a thread", || {
             let current = proc_figure(&lab, 1, "Threads");
-            // The first count may include threads of the test's own earlier questions.
+            // Allow a margin of 8, because the initial count may include threads that served earlier requests.
             (current + 8 >= threads + count as u64).then_some(current.saturating_sub(threads))
         })
     };
@@ -289,37 +297,37 @@ fn check_idle_connections(connections: usize) {
             Ok(stream) => idle.push(stream),
             Err(error) => lab.fail(&format!("connection {number}: {error}")),
         }
-        // Without a pause they would come faster than it accepts, and wait a second each for the kernel's next attempt.
+        // Let the node catch up. If its accept queue overflowed, each connection would wait a second for a TCP retry.
         if idle.len() % 50 == 0 {
             extra_threads = wait_for_threads(idle.len());
         }
     }
     let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(memory);
     println!(
-        "{} idle connections: {extra_threads} more threads, {growth_kib} KiB more resident ({:.1} KiB each), {memory} KiB before",
+        "{} idle connections: {extra_threads} more threads; {memory} KiB grew by {growth_kib} KiB ({:.1} KiB each)",
         idle.len(),
         growth_kib as f64 / idle.len() as f64
     );
     assert!(growth_kib <= 32 * idle.len() as u64, "{growth_kib} KiB");
-    // The node works beside them, and keeps all of them.
+    // The node still serves requests, and keeps all idle connections open.
     lab.append("beside");
     for stream in &mut idle {
         assert!(stream.set_nonblocking(true).is_ok());
         let read = stream.read(&mut [0; 16]);
         assert!(read.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock), "{read:?}");
     }
-    // They leave, and their cost with them.
+    // Closing the connections must end their threads.
     drop(idle);
     let (closed_at, mut remaining) = (Instant::now(), extra_threads);
-    // The C library frees one thread's stack at a time. On a busy machine each waits for its turn, so that slow is no
-    // fault; stuck is one.
+    // The C library frees thread stacks one at a time, which is slow on a busy machine. The timeout therefore applies
+    // to each 100 threads, not to all of them.
     while remaining > 8 {
         let target = remaining.saturating_sub(100).max(8);
         let reached_target =
             || Some(proc_figure(&lab, 1, "Threads").saturating_sub(threads)).filter(|current| *current <= target);
-        remaining = lab.wait_until(&format!("{target} of {remaining} threads left"), reached_target);
+        remaining = lab.wait_until(&format!("at most {target} of {remaining} threads remain"), reached_target);
     }
-    println!("their threads ended in {:?}", closed_at.elapsed());
+    println!("the connection threads exited in {:?}", closed_at.elapsed());
     lab.append("after");
     assert_eq!(lab.wait_for_equal_logs().len(), 3);
     lab.judge();
@@ -337,7 +345,7 @@ fn ten_thousand_idle_connections_use_little_memory() {
     check_idle_connections(10_000);
 }
 
-/// A client that asks for the whole log again and again and never reads.
+/// The client requests the whole log repeatedly. The node must limit its memory usage and keep serving other clients.
 #[test]
 #[ignore = "long"]
 fn node_disconnects_client_that_never_reads() {
@@ -354,9 +362,10 @@ fn node_disconnects_client_that_never_reads() {
     let deadline = Instant::now() + 2 * PATIENCE;
     let (mut requested, mut peak_kib, mut appends) = (0, 0, 0);
     assert!(stalled_client.stream.set_write_timeout(Some(Duration::from_millis(100))).is_ok());
-    // Until the node closes the connection. The answers are far more than sockets hold.
+    // Send requests until the node closes the connection. The replies far exceed the socket buffers.
     loop {
         match stalled_client.stream.write(requests.as_bytes()) {
+            // Each request has 4 bytes.
             Ok(bytes) => requested += bytes / 4,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(_) => break,
@@ -368,11 +377,11 @@ fn node_disconnects_client_that_never_reads() {
         }
         peak_kib = proc_figure(&lab, leader, "VmRSS").max(peak_kib);
         if Instant::now() > deadline {
-            lab.fail("the client that never reads is still served");
+            lab.fail("the client that never reads is still connected");
         }
     }
     println!(
-        "{requested} pages of 256 KiB asked for and not read: {} KiB more resident",
+        "{requested} pages of 256 KiB requested but not read: resident memory grew by {} KiB",
         peak_kib.saturating_sub(memory)
     );
     assert!(peak_kib < memory + 64 * 1024, "{peak_kib} KiB resident, {memory} before");

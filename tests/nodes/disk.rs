@@ -1,5 +1,6 @@
-//! The disk of real nodes: full, torn, damaged, locked, foreign, rotten; and standard output, without which a node does
-//! not go on. `src/disk` has the tests of each file.
+//! Tests real nodes with disk failures: a full disk, torn writes, corruption, and a data directory that is locked or
+//! belongs to another node. It also covers a closed standard output. `src/disk` has the unit tests for each file
+//! format.
 
 use std::fs;
 use std::io::{Seek, SeekFrom, Write};
@@ -13,9 +14,9 @@ use crate::common::{Lab, clean_command, free_port, program};
 use crate::common::{PATIENCE, appender::Appender, limited};
 use raft_lab::event::Fact;
 
-/// Nothing may disturb a leader here.
+/// The election timeout is long enough to avoid unplanned elections.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), ("HEARTBEAT_INTERVAL_MS", "150")];
-/// A log of about ten entries becomes a snapshot.
+/// Makes a node take a snapshot after about ten entries.
 const SMALL_LOG: (&str, &str) = ("SNAPSHOT_LOG_BYTES", "1000");
 
 fn wal_path(lab: &Lab, node: usize) -> PathBuf {
@@ -36,16 +37,16 @@ fn write_byte(path: &PathBuf, offset: usize, byte: u8) {
     file.seek(SeekFrom::Start(offset as u64)).and_then(|_| file.write_all(&[byte])).unwrap();
 }
 
-/// Where these bytes begin.
+/// Returns the offset of the first occurrence of `part`.
 fn find(bytes: &[u8], part: &str) -> usize {
     let found = bytes.windows(part.len()).position(|window| window == part.as_bytes());
     found.unwrap_or_else(|| panic!("no {part} in\n{}", String::from_utf8_lossy(bytes)))
 }
 
-/// Waits until the node ends with exit code 1, and returns its last line on standard error.
+/// Waits until the node exits, asserts exit code 1, and returns its last line on standard error.
 pub fn ends_with_error(lab: &mut Lab, node: usize) -> String {
     let status = lab.wait_for_end(node);
-    let Some(line) = lab.errors(node).pop() else { lab.fail("it ended without a word") };
+    let Some(line) = lab.errors(node).pop() else { lab.fail("the node exited without an error message") };
     assert_eq!(status.code(), Some(1), "{line}");
     line
 }
@@ -55,15 +56,15 @@ fn assert_contains_all(line: &str, parts: &[&str]) {
     assert!(parts.iter().all(|part| line.contains(part)), "expected {parts:?} in: {line}");
 }
 
-/// The node's command with a limit on the size of its files, in blocks of 512 bytes. It ignores the signal for this, so
-/// a write beyond the limit fails as on a full disk: with a part of it written.
-#[cfg(target_os = "linux")] // the shell of macOS counts larger blocks
+/// Returns the command for node 1 with a file size limit, in blocks of 512 bytes. The node ignores `SIGXFSZ`, so a
+/// write beyond the limit is partly done and then fails, as on a full disk.
+#[cfg(target_os = "linux")] // the macOS shell uses a larger block size
 fn node_with_file_size_limit(lab: &Lab, blocks: u32) -> Command {
     limited(&lab.command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
-/// Three nodes, the first with little room. Appends strings, each a little longer than `bytes`, until it has logged
-/// this many errors. Returns how many: all of them are acknowledged.
+/// Starts three nodes, and limits the files of node 1 to `blocks`. Appends strings of slightly more than `string_bytes`
+/// until node 1 has logged `error_count` errors. Returns the cluster and the number of strings, all acknowledged.
 #[cfg(target_os = "linux")]
 fn append_until_errors(
     settings: &[(&str, &str)],
@@ -80,8 +81,8 @@ fn append_until_errors(
     let mut strings = 0;
     while lab.lines_with(1, " ERROR ").len() < error_count {
         let text = format!("{strings} {}", "x".repeat(string_bytes));
-        // There are hundreds, and a busy disk is slow: each has its own patience. And a session, which snapshots hold
-        // too.
+        // Each append has its own deadline, because there are hundreds and a busy disk is slow. Each also opens a new
+        // session, which makes the snapshots larger.
         let appended = Appender::new(nodes.clone(), leader - 1).append(&text, Instant::now() + PATIENCE);
         appended.unwrap_or_else(|error| lab.fail(&error));
         strings += 1;
@@ -98,13 +99,13 @@ fn node_exits_on_full_disk_without_losing_data() {
     assert_contains_all(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
     assert!(lab.connect(1).is_err());
     lab.append("the others go on");
-    // With room again, the node cuts off the half-written end and gets the missing entries from the others.
+    // Without the limit, the node truncates the partial write and gets the missing entries from the leader.
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
     lab.judge();
 }
 
-/// All are killed, because a running leader remembers a follower's acknowledgements.
+/// The test kills all nodes, because a running leader would still have the followers' earlier acknowledgements.
 #[test]
 fn torn_tail_is_truncated_but_corruption_prevents_start() {
     let mut lab = Lab::start_with(3, &STABLE_TIMERS);
@@ -112,7 +113,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     lab.wait_for_equal_logs();
     (1..=3).for_each(|node| lab.kill(node));
     let (mut torn, mut damaged) = (read(&wal_path(&lab, 1)), read(&wal_path(&lab, 2)));
-    // The file's length is set ahead of its content.
+    // The file is padded with zeros. Put a torn record at the end of its content.
     let end = torn.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     torn.splice(end.., *b"deadbeef 99.1/2 entry 11@1 app");
     write(&wal_path(&lab, 1), &torn);
@@ -121,7 +122,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     write(&wal_path(&lab, 2), &damaged);
     let line = damaged[..offset].iter().filter(|byte| **byte == b'\n').count() + 1;
 
-    // It changes nothing; a second start says the same. The others do not need it.
+    // Node 2 must leave its file unchanged and report the same error at each start. The others continue without it.
     (1..=3).for_each(|node| lab.start_node(node));
     for _ in 0..2 {
         assert_contains_all(
@@ -144,7 +145,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     lab.judge();
 }
 
-/// Nodes that a person starts by hand. None may do harm.
+/// Covers mistakes in starting a node by hand. No failed start may change any data.
 #[test]
 fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
     let mut lab = Lab::start_with(3, &STABLE_TIMERS);
@@ -186,10 +187,10 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
         let error = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
         assert_contains_all(&error, parts);
-        // Only the first one finds it running.
+        // Only the first case needs node 1 to be running.
         lab.kill(1);
     }
-    assert!(!new_dir.exists(), "it has touched a disk");
+    assert!(!new_dir.exists(), "a node that failed to start has created its data directory");
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs(), before);
     lab.judge();
@@ -207,7 +208,7 @@ fn node_exits_if_stdout_is_closed() {
     assert_contains_all(&error, &["standard output", "cannot write the log output"]);
 }
 
-/// The node's file with this prefix and the highest number, and that number.
+/// Finds the node's highest-numbered file whose name starts with `prefix`. Returns its number and path.
 fn newest_file(lab: &Lab, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
     let files = fs::read_dir(lab.data_dir(node)).ok()?;
     let numbered = files.filter_map(|file| {
@@ -225,12 +226,12 @@ fn leader_rewrites_corrupt_snapshot_from_memory() {
 #[test]
 #[ignore = "long"]
 fn leader_rewrites_corrupt_snapshot_of_several_chunks() {
-    // A piece has 256 KiB.
+    // A snapshot is sent in chunks of 256 KiB.
     check_bit_rot_is_repaired(60_000);
 }
 
-/// First the log, before a snapshot replaces it: that does no harm. Then the snapshot, which a follower needs: that has
-/// one ERROR line, not one for each heartbeat.
+/// Corrupts the leader's log file, which is harmless because a snapshot replaces it. Then corrupts the snapshot that a
+/// lagging follower needs. The leader must rewrite it from memory, and log one ERROR line, not one per heartbeat.
 fn check_bit_rot_is_repaired(string_bytes: usize) {
     let mut lab = Lab::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = lab.wait_for_leader();
@@ -240,9 +241,9 @@ fn check_bit_rot_is_repaired(string_bytes: usize) {
     lab.kill(lagging);
     let log = wal_path(&lab, leader);
     write_byte(&log, find(&read(&log), "SET 0"), b'X');
-    // Until a large one has just been made: the next one is due when the log has twice its length.
+    // Append until a large snapshot has just been taken. The next one is not due until the log is twice as large.
     let (mut strings, text) = (1, "é\"".repeat(string_bytes / 3));
-    let path = lab.wait_until("a large snapshot, and none under way", || {
+    let path = lab.wait_until("a large snapshot is complete", || {
         lab.append(&format!("{strings} {text}"));
         strings += 1;
         let status = lab.status(leader)?;
@@ -256,7 +257,7 @@ fn check_bit_rot_is_repaired(string_bytes: usize) {
     snapshot[offset] ^= 1;
     write(&path, &snapshot);
     lab.start_node(lagging);
-    // Without the transfer no entry is committed: two of three run.
+    // Only the leader and the lagging follower are running, so this commits only if the snapshot transfer succeeds.
     lab.append("committed by the leader and the one that was behind");
     lab.wait_for_lines(leader, " ERROR ", 1);
     let errors = lab.lines_with(leader, " ERROR ");
@@ -271,10 +272,11 @@ fn check_bit_rot_is_repaired(string_bytes: usize) {
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // ulimit -f
 fn failed_snapshot_is_retried_only_after_log_grows() {
-    // A file has at most 20 KiB: the second snapshot, of three times the first, is larger. Log files are shorter.
+    // Files are limited to 20 KiB. The log files and the first snapshot fit. The second snapshot is three times as
+    // large as the first, and does not fit.
     let (mut lab, strings) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
     let number = |prefix| newest_file(&lab, 1, prefix).map(|(number, _)| number);
-    assert_eq!(number("wal."), Some(4), "one seal made a snapshot, two did not: {}", lab.story());
+    assert_eq!(number("wal."), Some(4), "expected three log rotations: {}", lab.story());
     assert_eq!(number("snapshot."), Some(2));
     assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.story());
     assert!(!lab.data_dir(1).join("snapshot.4.tmp").exists());
@@ -288,7 +290,7 @@ fn failed_snapshot_is_retried_only_after_log_grows() {
     lab.append("the others go on");
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
-    lab.wait_until("a snapshot of all that", || {
+    lab.wait_until("a snapshot exceeds the former file size limit", || {
         lab.append(&"more".repeat(1000));
         newest_file(&lab, 1, "snapshot.").filter(|(_, path)| read(path).len() > 20 * 1024)
     });
@@ -307,7 +309,7 @@ fn follower_discards_received_snapshot_while_disk_is_full() {
     }
     let command = node_with_file_size_limit(&lab, 8);
     lab.start_as(1, command);
-    // One line for all the attempts, and the node goes on.
+    // The node keeps running, and logs one error for all three attempts.
     lab.wait_for_lines(1, "SNAPSHOT   receiving", 3);
     let errors = lab.lines_with(1, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", lab.story());

@@ -1,4 +1,5 @@
-//! Every entry has its own APPEND and COMMIT line on every node, at any rate, and those who read the lines keep up.
+//! Tests the log output under load. Every node logs a separate APPEND and COMMIT line for each entry, unless its
+//! standard output lags. `client watch` and the `/events` stream must keep up, or report how many lines they skip.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
@@ -20,7 +21,7 @@ use crate::common::{Connection, Lab, PATIENCE, PATIENT, played};
 
 const NO_SNAPSHOTS: [(&str, &str); 3] = [("SNAPSHOT_LOG_BYTES", "1073741824"), PATIENT[0], PATIENT[1]];
 
-/// Appends `item0`, `item1`, … as fast as the leader takes them.
+/// Appends the string `item<number>` for each number, as fast as the leader accepts them.
 pub fn flood(lab: &Lab, numbers: Range<usize>) {
     let mut connection = lab.open(lab.wait_for_leader());
     for batch in numbers.collect::<Vec<_>>().chunks(500) {
@@ -33,14 +34,15 @@ pub fn flood(lab: &Lab, numbers: Range<usize>) {
     }
 }
 
-/// The lines of a pipe, which is read only as fast as the caller takes them. They end when the test's time is over.
+/// Returns the lines of a pipe, which is read only as fast as the caller consumes them. The iterator ends after a
+/// timeout, so that a test cannot hang.
 fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
     let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * PATIENCE);
     thread::spawn(move || BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
 }
 
-/// `client watch`. It ends with this value.
+/// A running `client watch`, which is killed on drop.
 struct WatchProcess(Child);
 
 impl WatchProcess {
@@ -50,7 +52,7 @@ impl WatchProcess {
         )
     }
 
-    /// Ends it, and returns how many lines it says that it has skipped.
+    /// Kills the process, and returns the number of lines that it has reported as skipped.
     fn stop_and_count_skipped(mut self) -> usize {
         let messages = lines_of(self.0.stderr.take().unwrap());
         drop(self);
@@ -65,7 +67,7 @@ impl Drop for WatchProcess {
     }
 }
 
-/// The numbers of the strings that have an APPEND line of their own, and of those with a COMMIT line of their own.
+/// Returns the numbers of the items that have their own APPEND line, and of those that have their own COMMIT line.
 fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
         let number = |event: &Event| match &event.fact {
@@ -95,7 +97,7 @@ fn every_node_logs_append_and_commit_of_each_entry() {
     lab.judge();
 }
 
-/// The restarted leader needs this follower for its majority, so the follower learns of all commits in one message.
+/// The restarted leader needs the lagging follower for a majority, so one message commits all entries on that follower.
 #[test]
 #[ignore = "long"]
 fn follower_logs_each_entry_of_huge_commit() {
@@ -123,18 +125,20 @@ fn follower_logs_each_entry_of_huge_commit() {
     });
     let last = format!("\"item{}\"", STRINGS - 1);
     let is_complete = |text: &String| text.matches(&last).count() == 2;
-    let text = lab.wait_until("its last line", || fs::read_to_string(&file).ok().filter(is_complete));
+    let text = lab
+        .wait_until("the follower has logged the last commit", || fs::read_to_string(&file).ok().filter(is_complete));
     assert_eq!(text.matches("\"item").count(), 2 * STRINGS);
 }
 
-/// No heartbeat comes in this test, so only the leader's message after the burst can carry the commit index.
+/// The heartbeat interval is longer than the test, so the leader must send the commit index in an extra message after
+/// each burst.
 #[test]
 fn followers_commit_last_entry_of_burst_without_heartbeat() {
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
     let leader = lab.wait_for_leader();
     let mut connection = lab.open(leader);
     for burst in 0..10 {
-        // One string at a time, or all at once.
+        // Alternate between sending 40 strings one by one and sending them in one batch.
         let (rounds, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
         let mut reply = String::new();
         for _ in 0..rounds {
@@ -152,7 +156,8 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
     }
 }
 
-/// Nobody reads at first. Without ranges, these strings would exceed `LOG_BUSY_THRESHOLD`, and clients would get `busy`.
+/// Standard output is not read at first. If the node did not merge its pending lines into ranges of entries, they would
+/// exceed `LOG_BUSY_THRESHOLD`, and clients would get a `busy` error.
 #[test]
 #[ignore = "long"]
 fn entries_share_lines_only_while_stdout_lags() -> io::Result<()> {
@@ -168,7 +173,7 @@ fn entries_share_lines_only_while_stdout_lags() -> io::Result<()> {
     let (mut lines, mut text) = (lines_of(reader), String::new());
     let mut read_past = |part: &str| {
         let found = lines.by_ref().inspect(|line| text.extend([line, "\n"])).any(|line| line.contains(part));
-        assert!(found, "no line has {part}");
+        assert!(found, "no line contains {part}");
     };
     read_past(&format!("\"item{}\"", STRINGS - 1));
     read_past("DISK       standard output has caught up");
@@ -204,7 +209,8 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     lab.start_election(1);
     assert_eq!(lab.wait_for_leader(), 1);
     flood(&lab, 0..65_000);
-    // Entries share their lines by now, but each fault still gets one, and needs no sync.
+    // The lines for entries are merged by now, so fill the output queue with faults. Each logs a line and needs no
+    // sync.
     while !lab.ask(1, "session\n")?[0].starts_with("error busy ") {
         assert_eq!(lab.ask(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
     }
@@ -225,7 +231,7 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     Ok(())
 }
 
-/// The nodes print colours, as under Compose, and none of them may reach a watcher.
+/// The nodes print colour codes, as they do under Compose. These codes must not reach any watcher.
 #[test]
 #[ignore = "long, needs python3"]
 fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
@@ -242,9 +248,9 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     let mut pipe_lines = lines_of(pipe_watch.0.stdout.take().unwrap());
     let wait_for_file_text = |part: &str, count| {
         let has_text = |text: &String| text.matches(part).count() >= count;
-        lab.wait_until("the file has the lines", || fs::read_to_string(&file).ok().filter(has_text))
+        lab.wait_until("the file contains the expected lines", || fs::read_to_string(&file).ok().filter(has_text))
     };
-    // Each reader is connected to all nodes before the load begins.
+    // Wait until every watcher is connected to all nodes.
     for node_prefix in (1..=3).map(|node_prefix| format!(" node_{node_prefix} t")) {
         wait_for_file_text(&node_prefix, 1);
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
@@ -254,8 +260,9 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     terminal.wait_for(0, &["HEARTBEAT"]);
 
     flood(&lab, 0..STRINGS);
-    // Ask only the leader. A follower would log its redirect, and `count_items` would count that line.
+    // Send this only to the leader. A follower would log its redirect, and `count_items` would count that line.
     lab.ask(lab.wait_for_leader(), "append \"the end\"\n")?;
+    // Each string has six lines: APPEND and COMMIT on each of three nodes.
     assert_eq!(count_items(std::iter::from_fn(|| stream.line().ok())), 6 * STRINGS);
     assert_eq!(
         (
@@ -264,7 +271,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
         ),
         (6 * STRINGS, 0)
     );
-    // The reader of the pipe begins only now, and takes at most 4,000 lines per second.
+    // Start reading the pipe only now, at no more than 4,000 lines per second.
     let received = count_items(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
@@ -279,6 +286,8 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     Ok(())
 }
 
+/// `docker compose up` stops showing a container's output after a manual restart. `watch --restarted` prints that
+/// output.
 #[test]
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut lab = Lab::start(1);
@@ -286,7 +295,8 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut command = played::command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
     let mut lines = lines_of(watch.0.stdout.take().unwrap());
-    // The client closes one connection when it has identified the process, and another when it loses the node.
+    // The client closes one connection after it has identified the node's process, and another when the node becomes
+    // unreachable.
     let wait_for_closed = |count| {
         lab.wait_until("the client has identified the process", || (proxy.closed_by_client() >= count).then_some(()));
     };
@@ -296,7 +306,7 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let printed = lab.marked_lines(1).concat().len();
     assert!(proxy.bytes_from_server() < printed / 2, "{} of {printed} bytes", proxy.bytes_from_server());
 
-    // Compose still shows a node after a lost connection, and after `crash --for`.
+    // A lost connection and `crash --for` must not count as restarts, because Compose still shows the node's output.
     proxy.cut();
     proxy.mend();
     wait_for_closed(3);
@@ -314,11 +324,12 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     Ok(())
 }
 
-/// How many lines have a string of [`flood`], until all three nodes have appended and committed "the end".
+/// Counts the lines that contain a string from [`flood`]. Stops once all three nodes have appended and committed "the
+/// end".
 fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
     let (mut items, mut end_lines) = (0, 0);
     while end_lines < 6 {
-        let line = lines.next().expect("the last string has six lines");
+        let line = lines.next().expect("each node logs an APPEND and a COMMIT line for the last string");
         assert!(!line.contains('\x1b') && !line.contains("\\u{1b}"), "{line}");
         items += usize::from(line.contains("\"item"));
         end_lines += usize::from(line.contains("\"the end\""));

@@ -1,20 +1,24 @@
-//! Faults that a client orders, on real nodes: each has its effect, is in the log, and ends at its time.
+//! Tests the faults that a client can inject into real nodes. Each fault must take effect, be logged, and end on time.
+//! `client/docs/faults.md` describes the fault commands.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{CALM, Lab, copy_program, started_by};
 
-/// Orders a fault and expects `ok fault`.
+/// Injects a fault, and asserts that the node accepts it.
 #[track_caller]
 fn inject(lab: &Lab, node: usize, fault: &str) {
     let reply = lab.fault(node, fault).unwrap_or_else(|error| panic!("{fault}: {error}"));
     assert_eq!(reply, "ok fault", "{fault}");
 }
 
-/// Where this stands in a node's log for the last time.
+/// Returns the index of the node's last log line that contains `part`.
 fn last_line_index(lab: &Lab, node: usize, part: &str) -> usize {
-    lab.lines(node).iter().rposition(|line| line.contains(part)).unwrap_or_else(|| lab.fail(&format!("no {part}")))
+    lab.lines(node)
+        .iter()
+        .rposition(|line| line.contains(part))
+        .unwrap_or_else(|| lab.fail(&format!("no log line contains {part}")))
 }
 
 #[test]
@@ -27,7 +31,7 @@ fn delay_preserves_order_and_affects_only_one_peer() {
     texts.iter().for_each(|text| _ = lab.append(text.trim_matches('"')));
     let log = lab.wait_for_equal_logs();
     assert!(log.len() == 20 && log.iter().zip(&texts).all(|(line, text)| line.ends_with(text)), "{log:?}");
-    // How much later than at the leader each string arrived; times are the nodes' own.
+    // Returns how much later than the leader a node appended each string, according to the log timestamps.
     let delays = |node: usize| {
         let appended_at = |node: usize, text: &String| {
             let mut events = lab.events(node).into_iter().map(|event| (event.at, event.to_string()));
@@ -54,7 +58,7 @@ fn one_way_cut_and_loss_drop_messages() {
     let lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     let [a, b] = lab.others(leader)[..] else { panic!() };
-    // The followers hear the leader, but are not heard: their copies do not count.
+    // The leader drops the followers' acknowledgements, so the entry does not count as replicated.
     inject(&lab, leader, &format!("cut --from {a} {b}"));
     let mut client = lab.open(leader);
     client.send("append \"nobody says yes\"").unwrap();
@@ -63,7 +67,7 @@ fn one_way_cut_and_loss_drop_messages() {
     lab.wait_for_lines(leader, "no majority has answered", 1);
     inject(&lab, leader, "heal");
 
-    // And the other way: the follower is heard, but hears nothing.
+    // In the other direction, the leader's messages to one follower are dropped, so that follower times out.
     for (fault, loss_rate) in [("cut --to", ""), ("loss", " 100%")] {
         let leader = lab.wait_for_leader();
         let follower = lab.others(leader)[0];
@@ -81,7 +85,8 @@ fn one_way_cut_and_loss_drop_messages() {
     lab.judge();
 }
 
-/// Nothing else moves: no heartbeat arrives, and no election timer fires.
+/// `hold` queues the messages to a peer. `pass` delivers the queued messages, `lose` drops them, and `flow` delivers
+/// them and ends the hold. The timers are off for most of the test, so no heartbeat or election interferes.
 #[test]
 fn held_messages_arrive_only_when_released() {
     let lab = Lab::start_with(3, &CALM);
@@ -101,7 +106,7 @@ fn held_messages_arrive_only_when_released() {
     inject(&lab, a, &format!("hold {leader}"));
     inject(&lab, leader, &format!("pass {a}"));
     lab.wait_for_lines(a, "\"held\" from leader", 1);
-    // Longer than an election timeout, and than a node waits for an answer.
+    // Wait longer than both the election timeout and the timeout for a peer's reply.
     thread::sleep(Duration::from_millis(2200));
     assert!(lab.lines_with(leader, "COMMIT").iter().all(|line| !line.contains("\"held\"")), "{}", lab.story());
     inject(&lab, a, &format!("pass {leader}"));
@@ -110,7 +115,7 @@ fn held_messages_arrive_only_when_released() {
     assert!((1..=3).all(|node| lab.lines_with(node, " lost: ").is_empty()), "{}", lab.story());
     assert!([a, b].iter().all(|node| lab.lines_with(*node, "pre-candidate").is_empty()), "{}", lab.story());
 
-    // With its next heartbeat the leader notices that entries are lost. It sends each in a message of its own.
+    // The leader detects the lost entries with its next heartbeat, and resends each in a separate message.
     client.send("append \"one\"\nappend \"two\"").unwrap();
     lab.wait_for_lines(leader, "\"two\" from client", 1);
     inject(&lab, leader, &format!("lose {a}"));
@@ -134,7 +139,7 @@ fn held_messages_arrive_only_when_released() {
     lab.judge();
 }
 
-/// The candidate hears nothing, and connects again.
+/// The candidate gets no reply, so it reconnects to the voter. The held vote must still arrive when it is released.
 #[test]
 fn held_vote_survives_reconnection_of_candidate() {
     let lab = Lab::start_with(3, &[CALM[0], CALM[1], ("PRE_VOTE", "off")]);
@@ -142,9 +147,10 @@ fn held_vote_survives_reconnection_of_candidate() {
     let [candidate, voter] = lab.others(leader)[..] else { panic!() };
     (1..=3).for_each(|node| inject(&lab, node, "timer off"));
     [leader, voter].iter().for_each(|node| inject(&lab, *node, &format!("hold {candidate}")));
-    // A line that the voter sent before the hold may arrive after the request, and count as its answer. Then ask again.
+    // A message that the voter sent before the hold may arrive after the vote request and count as a reply. The
+    // connection then stays open, so start another election.
     let mut triggered_at: Option<Instant> = None;
-    lab.wait_until("the candidate gives up the connection", || {
+    lab.wait_until("the candidate drops its connection to the voter", || {
         let is_lost = !lab.lines_with(candidate, &format!("node_{voter} lost: no answer")).is_empty();
         if !is_lost && triggered_at.is_none_or(|triggered_at| triggered_at.elapsed() > Duration::from_secs(8)) {
             inject(&lab, candidate, "timeout");
@@ -162,7 +168,7 @@ fn held_vote_survives_reconnection_of_candidate() {
     lab.judge();
 }
 
-/// The answer is out before, too.
+/// The reply to the fault command is also sent before the fault takes effect.
 #[test]
 fn fault_is_logged_before_its_effect() {
     let mut lab = Lab::start_with(3, &CALM);
@@ -187,25 +193,26 @@ fn paused_node_does_nothing_until_pause_ends() {
     lab.append("before");
     let started_at = Instant::now();
     inject(&lab, paused, "pause 4s");
-    assert!(started_at.elapsed() < Duration::from_secs(4), "the answer is out before");
-    // The system accepts a caller, and the caller hears nothing until the pause is over.
+    assert!(started_at.elapsed() < Duration::from_secs(4), "the reply must be sent before the pause");
+    // The kernel accepts the connection, but the node does not reply until the pause is over.
     let mut client = lab.open(paused);
     client.send("status").unwrap();
     assert!(client.line().unwrap().starts_with("status node="));
-    assert!(started_at.elapsed() >= Duration::from_secs(4), "it has answered in its sleep");
+    assert!(started_at.elapsed() >= Duration::from_secs(4), "the node replied while it was paused");
     lab.append("behind");
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
     let pause_line = last_line_index(&lab, paused, "FAULT      pause 4s: the node does nothing");
     assert_eq!(
         last_line_index(&lab, paused, "FAULT      the pause is over after 4."),
         pause_line + 1,
-        "nothing happened meanwhile"
+        "the node logged while paused"
     );
     assert_ne!(lab.leaders().last().map(|(_, leader)| leader.0 as usize), Some(paused), "{}", lab.story());
     lab.judge();
 }
 
-/// On Unix the process stays. On Linux it needs no program file: a new build may have replaced it.
+/// On Unix, the node restarts within the same process. On Linux, this must work without the original binary, because a
+/// new build may have replaced it.
 #[test]
 fn timed_crash_keeps_data_and_clears_other_faults() {
     let mut lab = Lab::prepare(3, &[]);
@@ -225,26 +232,27 @@ fn timed_crash_keeps_data_and_clears_other_faults() {
     inject(&lab, leader, &format!("cut {a} {b}"));
     let started_at = Instant::now();
     inject(&lab, leader, "crash --for 3s");
-    // The port is closed, and free, though the process is there.
+    // The node must release its port, although its process still exists.
     lab.wait_until("the port is closed", || lab.connect(leader).is_err().then_some(()));
     assert!(std::net::TcpListener::bind(lab.address(leader)).is_ok() || started_at.elapsed() > Duration::from_secs(3));
     lab.append("without it");
-    let status = lab.wait_until("it is back", || lab.status(leader));
+    let status = lab.wait_until("the node has restarted", || lab.status(leader));
     assert!(started_at.elapsed() >= Duration::from_secs(3) && status.uptime < started_at.elapsed());
     assert!(status.term >= term);
     #[cfg(unix)] // on Windows the node restarts in a new process
     assert_eq!(lab.ended(leader), None);
-    assert_eq!(lab.wait_for_equal_logs().len(), 2, "the cut is gone");
+    assert_eq!(lab.wait_for_equal_logs().len(), 2, "the crash must clear the cut");
     let start_line = last_line_index(&lab, leader, " START ");
     assert_eq!(start_line, last_line_index(&lab, leader, "FAULT      crash --for 3s: the process dies") + 1);
     assert!(last_line_index(&lab, leader, "the crash is over: back from the disk after 3.000 s") > start_line);
-    // It can crash again, and it still ends with its standard input, even while it is away.
+    // The node can crash again. Closing its standard input stops it, even while it is waiting to restart.
     inject(&lab, leader, "crash --for 100ms");
     lab.wait_for_lines(leader, " START ", 3);
-    lab.wait_until("it is back", || lab.status(leader));
+    lab.wait_until("the node has restarted", || lab.status(leader));
     inject(&lab, leader, "crash --for 60s");
     lab.wait_until("the port is closed", || lab.connect(leader).is_err().then_some(()));
-    // On Windows this is the code of the first process. `stop` also waits until the last one has closed its output.
+    // On Windows, this is the exit code of the first process. `stop` also waits until the last process has closed its
+    // output.
     assert_eq!(lab.stop(leader).code(), Some(if cfg!(windows) { 137 } else { 0 }));
     lab.judge();
 }

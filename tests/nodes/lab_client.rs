@@ -1,4 +1,5 @@
-//! The lab's own client: the bytes that Python's `xmlrpc.client` sends, Python itself, and what a browser could send.
+//! Tests the XML-RPC interface that the course's Python client uses. The tests send recorded requests of Python's
+//! `xmlrpc.client`, run Python itself, and send requests that a browser could make.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -9,7 +10,7 @@ use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use crate::common::installed::{PYTHON, require};
 use crate::common::{CALM, Connection, Lab};
 
-/// The calls of Python 3.11 to `http://127.0.0.1:1234`, byte for byte.
+/// This constant and the next two are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
                          User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
                          <?xml version='1.0'?>\n<methodCall>\n<methodName>is_leader</methodName>\n<params>\n</params>\n\
@@ -24,7 +25,8 @@ const SPECIAL_CHARS_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\
                    <value><string>a &lt; b &amp; \"c\"\r\n\t\u{e9}\u{1f42d} ]]&gt; \u{1}</string></value>\n</param>\n</params>\n\
                    </methodCall>\n";
 
-/// The status of the next answer, and the value or the words in it.
+/// Reads an HTTP response, and returns its status code followed by the boolean result, the fault message or the raw
+/// body. For example, "200 1" is a call that returned true.
 pub fn answer(connection: &mut Connection) -> String {
     let (mut status, mut length) = (String::new(), 0);
     loop {
@@ -45,14 +47,13 @@ pub fn answer(connection: &mut Connection) -> String {
     format!("{status} {}", value.unwrap_or(body))
 }
 
-/// Sends this on a connection of its own.
+/// Sends a request on a new connection, and returns the response in the format of [`answer`].
 fn send_request(lab: &Lab, node: usize, request: &str) -> String {
     let mut connection = lab.open(node);
     connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| lab.fail(&error.to_string()));
     answer(&mut connection)
 }
 
-/// A call with these fields.
 fn http_post(headers: &str, body: &str) -> String {
     format!("POST /RPC2 HTTP/1.1\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
@@ -65,7 +66,7 @@ fn append_call_xml(text: &str) -> String {
     call_xml("leader_receive_log", &format!("<param><value>{text}</value></param>"))
 }
 
-/// The strings of the lab's log, at all nodes.
+/// Waits until all nodes have the same log, and returns its strings without their entry ids.
 fn logged_strings(lab: &Lab) -> Vec<String> {
     let lines = lab.wait_for_equal_logs();
     lines.iter().filter_map(|line| Some(line.split_once(' ')?.1.to_string())).collect()
@@ -77,7 +78,7 @@ fn xml_rpc_calls_return_true_only_on_leader() {
     let leader = lab.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };
-        // One connection for all calls, as Python keeps it.
+        // Use one connection for all calls, as Python does.
         let mut connection = lab.open(node);
         for call in [IS_LEADER_CALL, SET_5, SPECIAL_CHARS_CALL, IS_LEADER_CALL] {
             let (head, body) = call.split_once("\r\n\r\n").unwrap_or_default();
@@ -94,7 +95,7 @@ fn xml_rpc_calls_return_true_only_on_leader() {
     let mut connection = lab.open(leader);
     assert!(connection.send_bytes(as_http_1_0(SET_5).as_bytes()).is_ok());
     assert_eq!(answer(&mut connection), "200 1");
-    assert_eq!(connection.line().ok().as_deref(), Some(""), "the connection ends with the answer");
+    assert_eq!(connection.line().ok().as_deref(), Some(""), "the node must close an HTTP/1.0 connection");
     let special = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
     assert_eq!(logged_strings(&lab), [r#""SET 5""#, special, r#""SET 5""#]);
     lab.judge();
@@ -106,7 +107,7 @@ fn xml_rpc_append_returns_false_without_majority() {
     let leader = lab.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| lab.kill(node));
     assert_eq!(send_request(&lab, leader, SET_5), "200 0");
-    assert_eq!(send_request(&lab, leader, IS_LEADER_CALL), "200 0", "it has stepped down");
+    assert_eq!(send_request(&lab, leader, IS_LEADER_CALL), "200 0", "the leader must have stepped down");
     assert_eq!(send_request(&lab, leader, SET_5), "200 0");
     lab.wait_for_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
 }
@@ -117,7 +118,7 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     lab.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
     let long = |bytes: usize| append_call_xml(&"x".repeat(bytes));
-    // The deepest value that is read takes the most of a connection's small stack.
+    // A value at the maximum depth must fit on the small stack of a connection thread.
     let (open, close) = ("<struct><member><name/><value>", "</value></member></struct>");
     let nested = |depth: usize| append_call_xml(&(open.repeat(depth) + &close.repeat(depth)));
     for (request, expected) in [
@@ -137,7 +138,8 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
         (http_post(xml_headers, &long(65_537)), "200 fault: expected a string of at most 65536 bytes"),
         (http_post(xml_headers, &long(1024 * 1024)), "413 "),
-        // What a browser can send for another page, without asking or under another name for this address.
+        // A browser can send these for another site: cross-origin requests, with or without a preflight, and DNS
+        // rebinding.
         (
             http_post("Host: localhost\r\nContent-Type: text/plain", &append_call_xml("x")),
             "415 Content-Type: expected text/xml",
@@ -155,20 +157,20 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         let response = send_request(&lab, 1, &request);
         assert!(response.starts_with(expected), "{}: {response}", &request[..request.len().min(300)]);
     }
-    // A call that ends too early.
+    // Close the connection before the last byte of a call.
     let mut truncated = lab.open(1);
     let sent = truncated.send_bytes(&SET_5.as_bytes()[..SET_5.len() - 1]);
     assert!(sent.and_then(|()| truncated.stream.shutdown(Shutdown::Write)).is_ok());
-    assert_eq!(truncated.line().ok().as_deref(), Some(""), "nobody waits for an answer");
+    assert_eq!(truncated.line().ok().as_deref(), Some(""), "a truncated call must get no response");
     assert!(logged_strings(&lab).is_empty());
     lab.wait_for_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
     assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long(65_536))), "200 1");
-    // A `<` takes the most bytes.
+    // The longest allowed string must be accepted even if every character is escaped.
     assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
     assert_eq!(logged_strings(&lab).len(), 2);
 }
 
-/// As the course's client does it: it asks each node, and sends the strings to the one that leads.
+/// Like the course's client, the script calls `is_leader` on each node. Only the leader may accept its strings.
 #[test]
 #[ignore = "needs python3"]
 fn python_finds_the_leader_and_appends() {
@@ -210,7 +212,7 @@ print("all as it should be")
     assert_eq!((strings.len(), strings[4].len()), (5, 65_002));
 }
 
-/// Python reads what we write, shows it as we do, and we read what it writes.
+/// Python must parse our encoding and format the values as we do, and we must parse Python's encoding.
 #[test]
 #[ignore = "needs python3"]
 fn xml_rpc_values_round_trip_through_python() {
@@ -257,7 +259,7 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
     for value in &call.params[..call.params.len() - 1] {
         assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Value(value.clone())));
     }
-    // XML has no such characters, and Python would refuse the whole message.
+    // XML forbids these control characters, and Python would reject the whole message, so the encoder replaces them.
     assert_eq!(next_part(), format!("f('{}')", "\u{fffd}".repeat(6)));
     assert_eq!((next_part().is_empty(), next_part().is_empty()), (false, false));
     assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Fault("a < b".to_string())));

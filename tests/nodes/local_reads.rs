@@ -1,4 +1,6 @@
-//! Reads of a node's local copy, with real processes: a node has its data, or says that it is not ready.
+//! Tests local reads (`--stale` and `--node`), which a real node serves from its own data without a majority. The node
+//! must either serve that data or report that it is not ready. After a restart, it finds its last committed entry in
+//! the file `committed`.
 
 use std::fs;
 use std::process::Output;
@@ -12,7 +14,8 @@ fn client(lab: &Lab, arguments: &[&str]) -> Output {
     played::client(&[&lab.peers()], arguments)
 }
 
-/// A cluster with the key "a" and some strings, and these as `client log` prints them.
+/// Starts a cluster, and writes the key "a" and some strings. Returns the cluster and the expected output of `client
+/// log`.
 fn start_with_data(settings: &[(&str, &str)]) -> (Lab, String) {
     let lab = Lab::start_with(3, settings);
     (1..=20).for_each(|number| _ = lab.append(&format!("string {number}")));
@@ -35,7 +38,7 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     kill_all(&mut lab);
     let old_events = lab.events(2).len();
     lab.start_node(2);
-    let before = lab.wait_until("a status", || lab.status(2));
+    let before = lab.wait_until("the node reports its status", || lab.status(2));
     let output = client(&lab, &["log", "--stale"]);
     played::done(&output, &log);
     let applied = format!("applied through {},", before.last.index);
@@ -44,8 +47,12 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     played::done(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
     assert_eq!(Web::start(&lab, &[]).get(2, "/keys/a").expect(200).body, "[\"cat\"]\n");
 
-    let after = lab.wait_until("a status", || lab.status(2));
-    assert_eq!([after.commit, after.applied], [before.snapshot.index; 2], "only local reads change");
+    let after = lab.wait_until("the node reports its status", || lab.status(2));
+    assert_eq!(
+        [after.commit, after.applied],
+        [before.snapshot.index; 2],
+        "a local read must not advance these indexes"
+    );
     assert_eq!(after.snapshot, before.snapshot);
     assert!(
         !lab.events(2)[old_events..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
@@ -54,7 +61,7 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     );
     lab.start_node(1);
     let added = format!("{} \"added\"\n", lab.append("added"));
-    assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string is there once");
+    assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string must appear once");
     lab.judge();
 }
 
@@ -112,7 +119,8 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
     kill_all(&mut lab);
     let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
     let commit_unknown = "it does not know yet which entries are committed";
-    // The last start shows that the one before it has not saved the snapshot as all that is committed.
+    // The last case keeps the file from the previous start. It checks that the node did not then save the snapshot's
+    // last entry as its last committed entry.
     for (content, reason) in [
         (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
         (Some("junk"), commit_unknown),
@@ -140,14 +148,16 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
     web.get(1, "/keys/a").expect(200);
 }
 
-/// First with a new disk, then with the old one that a readmission has replaced.
+/// The node first runs on a new disk. After it is readmitted with that disk, it runs on its old disk, which is no
+/// longer trusted.
 #[test]
 fn stale_read_skips_untrusted_node() {
     let (mut lab, log) = start_with_data(&[]);
     let assert_node_1_is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
-        // A node forgets a peer's refusal when it connects to that peer, and is refused again at its next message.
+        // Wait for the connections first. A new connection clears the peer's earlier rejection until the peer rejects
+        // the next message.
         let connected = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("its connections", || connected().filter(|count| *count == peers_up));
+        lab.wait_until("node_1 is connected to all running peers", || connected().filter(|count| *count == peers_up));
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
         played::done(&client(lab, &["log", "--stale"]), log);
     };
@@ -181,10 +191,10 @@ fn stale_read_skips_node_of_another_cluster() {
     wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
     played::done(&client(&lab, &["log", "--stale"]), &log);
     (2..=3).for_each(|node| lab.kill(node));
-    lab.wait_until("alone, it serves its own data", || lab.log(1).filter(|log| log.len() == 1));
+    lab.wait_until("node_1 serves its own data once it is alone", || lab.log(1).filter(|log| log.len() == 1));
 }
 
-/// node_1 keeps its data while the two others are restored from older copies.
+/// node_1 keeps its data while the other two nodes are restored from older copies.
 #[test]
 fn conflicting_log_is_read_only_with_node_flag() {
     let (mut lab, old_log) = start_with_data(&[]);

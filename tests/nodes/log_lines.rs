@@ -1,4 +1,5 @@
-//! What the log lines of real nodes tell a student: none contradicts its role, and they show why one node was elected.
+//! Tests the log output of real nodes: each line must match the node's role, elections must be logged with correct
+//! times, and repeated events must not flood the output.
 
 use std::time::Duration;
 
@@ -6,14 +7,14 @@ use raft_lab::event::{Event, Fact, Reason};
 
 use crate::common::{Lab, PATIENT};
 
-/// A client asks each follower three times. The first refusal gets a line, and the others are counted.
+/// Sends three appends to each follower. A follower logs the first redirect, and later logs a count of the others.
 fn append_via_followers(lab: &Lab, text: &str) {
     for follower in lab.running().into_iter().filter(|node| lab.leader() != Some(*node)) {
         (0..3).for_each(|_| drop(lab.ask(follower, &format!("append {text:?}"))));
     }
 }
 
-/// Lets the timer of this node fire until it leads.
+/// Triggers the node's election timeout until it becomes leader.
 fn make_leader(lab: &Lab, node: usize) {
     lab.wait_until("the node is elected", || {
         let is_leader = lab.leader() == Some(node);
@@ -24,6 +25,7 @@ fn make_leader(lab: &Lab, node: usize) {
     });
 }
 
+/// Performs the four runs of the lab assignment: a typical run, a dead leader, a dead follower and a split vote.
 #[test]
 fn log_lines_match_node_role_in_all_four_lab_runs() {
     let mut lab = Lab::start_with(3, &PATIENT);
@@ -75,11 +77,12 @@ fn voter_logs_remaining_time_of_its_election_timer() {
         let remaining = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
         let remaining: f64 =
             remaining.and_then(|remaining| remaining.strip_suffix(" s left")?.parse().ok()).expect(&text);
-        // The timer is set a moment after the START line, when the disk has synced.
+        // The timer starts shortly after the START line, once the disk has synced. Timestamps wrap around after 86,400
+        // s.
         let waited = (term_event.at + Duration::from_secs(86_400) - start_event.at).as_secs_f64() % 86_400.0;
         assert!(remaining <= 60.002 && remaining + waited >= 59.99, "{text} after {waited} s");
     }
-    // A node that learns the term from the leader has missed the election.
+    // A node that gets the new term from the leader has missed the election, so it must not mention its timer.
     let lagging = lab.others(leader)[0];
     lab.kill(lagging);
     let next_leader = lab.others(leader)[1];
@@ -98,7 +101,7 @@ fn logged_time_without_heartbeat_matches_timestamps() {
     let leader = lab.wait_for_leader();
     lab.append("x");
     lab.wait_for_equal_logs();
-    // No regular heartbeat follows the read, and the followers' timers wait for the test.
+    // Stop all timers, so that the read causes the last heartbeat, and no follower times out on its own.
     (1..=3).for_each(|node| drop(lab.fault(node, "timer off").unwrap()));
     std::thread::sleep(Duration::from_millis(600));
     let follower = lab.others(leader)[0];
@@ -117,6 +120,7 @@ fn logged_time_without_heartbeat_matches_timestamps() {
     });
     let [before @ .., timeout] = &events[..] else { panic!() };
     let last_heartbeat = before.iter().rfind(|event| event.fact.is_heartbeat()).unwrap();
+    // Timestamps wrap around after 86,400 s.
     let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
     assert!(timeout.to_string().ends_with(&expected), "{last_heartbeat}\n{timeout}");
@@ -146,7 +150,7 @@ fn each_node_logs_retry_once_with_both_entry_ids() {
     let retry = lab.status(leader).unwrap().last;
     let line = format!("CLIENT     {retry} \"x\" is skipped: a retry, already applied as {}", &first["ok ".len()..]);
     (1..=3).for_each(|node| lab.wait_for_lines(node, &line, 1));
-    // A node that was down logs it when it catches up, but not what it has logged before.
+    // A node logs a skipped request when it catches up. After a restart, it must not log an earlier one again.
     lab.kill(lagging);
     append(&lab, 5);
     lab.start_node(lagging);

@@ -1,5 +1,5 @@
-//! Clients that run for a long time, with real processes: the cluster's data is replaced under them, their sessions
-//! expire, they are suspended, and nodes come and go. `tests/simulation/long_lived.rs` mixes all of that.
+//! Tests long-running client processes. While they run, the cluster's data is replaced, their sessions expire, they are
+//! suspended, or nodes restart. `tests/simulation/long_lived.rs` combines these events at random.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,7 +14,7 @@ use crate::common::played::{Played, Reply, SESSION, STATUS_1, client, command, d
 use crate::common::web::Web;
 use crate::common::{CALM, Lab, TempDir, copy_folder};
 
-/// A client in the background, and what it has printed on both outputs.
+/// A client process that runs in the background. `output` collects both its standard output and its standard error.
 struct BackgroundClient {
     child: Child,
     output: Arc<Mutex<String>>,
@@ -47,11 +47,11 @@ impl BackgroundClient {
         self.child.stdin.as_mut().unwrap().write_all(lines.as_bytes()).unwrap();
     }
 
-    /// Closes its input, and waits until it ends with this code. Returns its output.
+    /// Closes standard input, waits for the process to exit, and checks its exit code. Returns its output.
     #[track_caller]
     fn assert_exit_code(mut self, lab: &Lab, code: i32) -> String {
         drop(self.child.stdin.take());
-        let status = lab.wait_until("the client ends", || self.child.try_wait().unwrap());
+        let status = lab.wait_until("the client exits", || self.child.try_wait().unwrap());
         self.readers.drain(..).for_each(|reader| reader.join().unwrap());
         assert_eq!(status.code(), Some(code), "{}", self.output());
         self.output()
@@ -64,7 +64,7 @@ impl Drop for BackgroundClient {
     }
 }
 
-/// The data of a cluster of one node.
+/// Copies the data directory of a single-node cluster. The node is stopped during the copy.
 fn take_backup(lab: &mut Lab) -> TempDir {
     let backup = TempDir::new();
     lab.kill(1);
@@ -73,7 +73,7 @@ fn take_backup(lab: &mut Lab) -> TempDir {
     backup
 }
 
-/// Without a backup it is a new cluster.
+/// Restarts the node from `backup`. Without a backup, the node starts as a new, empty cluster.
 fn restore(lab: &mut Lab, backup: Option<&TempDir>) {
     lab.kill(1);
     fs::remove_dir_all(lab.data_dir(1)).unwrap();
@@ -82,6 +82,8 @@ fn restore(lab: &mut Lab, backup: Option<&TempDir>) {
     lab.wait_for_leader();
 }
 
+/// Fills the node's session table with new sessions. A session id consists of a committed log index and a unique
+/// number.
 fn evict_all_sessions(lab: &Lab) {
     let (applied_index, mut connection) = (lab.status(1).unwrap().applied, lab.open(1));
     let puts: Vec<String> = (1..=MAX_SESSIONS).map(|n| format!("put {applied_index}-{n:016x} 1 \"crowd\"")).collect();
@@ -101,6 +103,7 @@ fn expired_resumed_session_appends_no_duplicates() {
     let output = first.assert_exit_code(&lab, 0);
     let session = output.split_once("--resume ").unwrap().1.lines().next().unwrap();
     let mut second = BackgroundClient::start(&lab, &["append", "-", "--resume", session]);
+    // The client skips all but the last 64 lines, which it resends because their replies may not have been printed.
     second.wait_for_output(&lab, "skipping the first 36 lines");
     evict_all_sessions(&lab);
     second.write_stdin(&numbered_lines("line", 110));
@@ -111,7 +114,8 @@ fn expired_resumed_session_appends_no_duplicates() {
 #[test]
 fn append_survives_session_eviction_but_not_data_loss() {
     for arguments in [&["append", "-"][..], &["append", "-", "--key", "a"]] {
-        // The new cluster refuses a session of entry 1 as a gap, and a later one as expired.
+        // A new cluster rejects the original session because of a gap in its sequence numbers. It rejects a session
+        // that was opened after the eviction as expired.
         for (has_backup, is_evicted) in [(true, false), (false, false), (false, true)] {
             let mut lab = Lab::start(1);
             let mut append = BackgroundClient::start(&lab, arguments);
@@ -129,7 +133,7 @@ fn append_survives_session_eviction_but_not_data_loss() {
             let output = append.assert_exit_code(&lab, 1);
             assert!(output.contains("\"three\" (no node accepted it"), "{output}");
             assert!(output.contains("the cluster has lost committed writes, including entry "), "{output}");
-            assert_eq!(lab.status(1).unwrap().last.index, before + 1, "it does not retry");
+            assert_eq!(lab.status(1).unwrap().last.index, before + 1, "the client must not retry the append");
         }
     }
 }
@@ -163,7 +167,7 @@ fn follow_fails_only_if_printed_entries_are_lost() {
             process
         })
     };
-    // The backup lacks only entries without a string. New strings get their indexes.
+    // The backup lacks only these puts, which `log` does not print. After the restore, new strings reuse their indexes.
     (0..5).for_each(|_| assert_client_succeeds(&lab, &["put", "a", "x"]));
     let [linearizable, stale] = follow(&lab, "kept");
     restore(&mut lab, Some(&backup));
@@ -174,6 +178,7 @@ fn follow_fails_only_if_printed_entries_are_lost() {
         assert_eq!((output.matches("kept").count(), output.matches("\"lost").count()), (1, 5), "{output}");
     }
 
+    // This restore removes strings that the clients have already printed.
     restore(&mut lab, Some(&backup));
     assert!(linearizable.assert_exit_code(&lab, 1).contains("this is a different log"));
     stale.wait_for_output(&lab, "waiting: node_1 does not have entry ");
@@ -259,7 +264,7 @@ fn timeout_excludes_time_blocked_on_stdout() {
     );
 }
 
-/// A suspended client may leave half a line at the node.
+/// A node may stop reading a request before its end, for example if the client is suspended in the middle of a line.
 #[test]
 fn client_resends_request_that_node_did_not_fully_read() {
     let mut replies = [

@@ -1,4 +1,5 @@
-//! Real nodes whose log lacks the entry that their file `committed` names.
+//! Tests real nodes that have lost a committed entry. A node saves the id of its last committed entry in the file
+//! `committed`. If its log lacks that entry at startup, the node waits for it, and does not become a candidate.
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use raft_lab::verify::property::Property;
 
 const NO_PRE_VOTE: [(&str, &str); 1] = [("PRE_VOTE", "off")];
 
-/// What happens to the log of a stopped node.
+/// A way to damage the log file of a stopped node.
 #[derive(Clone, Copy)]
 enum Damage {
     FlippedBit,
@@ -20,12 +21,12 @@ fn read_committed_file(lab: &Lab, node: usize) -> String {
     fs::read_to_string(lab.data_dir(node).join("committed")).unwrap_or_default()
 }
 
-/// Appends a string, and waits until it is in the file `committed` of all running nodes.
+/// Appends a string, and waits until every running node has saved its last entry id in the file `committed`.
 pub fn append_everywhere(lab: &Lab, text: &str) {
     lab.append(text);
     lab.wait_for_equal_logs();
     let has_saved = |node| Some(read_committed_file(lab, node).starts_with(&format!("{} ", lab.status(node)?.last)));
-    lab.wait_until("`committed` names the last entry", || {
+    lab.wait_until("every file `committed` contains the last entry id", || {
         lab.running().into_iter().all(|node| has_saved(node) == Some(true)).then_some(())
     });
 }
@@ -34,19 +35,20 @@ pub fn kill_all(lab: &mut Lab) {
     (1..=lab.size()).for_each(|node| lab.kill(node));
 }
 
-/// The entry that the node's file `committed` names.
+/// Returns the entry id in the node's file `committed`.
 fn saved_entry(lab: &Lab, node: usize) -> EntryId {
     let line = read_committed_file(lab, node);
-    let (index, term) = line.split(' ').next().and_then(|id| id.split_once('@')).expect("an entry");
+    let (index, term) =
+        line.split(' ').next().and_then(|id| id.split_once('@')).expect("the file starts with an entry id");
     EntryId::new(index.parse().unwrap(), term.parse().unwrap())
 }
 
-/// Damages the line with the string "precious", and removes all later batches: a busy machine may have had another
-/// election.
+/// Damages the log file's line with the string "precious". Also removes all later lines, which exist if a busy machine
+/// has caused another election.
 fn damage(lab: &Lab, node: usize, kind: Damage) {
     let path = lab.data_dir(node).join("wal.1");
     let mut log = fs::read_to_string(&path).unwrap();
-    let offset = log.find("precious").expect("the string");
+    let offset = log.find("precious").expect("the log contains the string");
     match kind {
         Damage::FlippedBit => {
             log.truncate(offset + log[offset..].find('\n').unwrap() + 1);
@@ -62,7 +64,7 @@ fn contains_precious(log: &[String]) -> bool {
 }
 
 fn has_missing_entry(lab: &Lab, node: usize) -> bool {
-    lab.wait_until("a status", || lab.status(node)).has_missing_entry()
+    lab.wait_until("the node reports its status", || lab.status(node)).has_missing_entry()
 }
 
 #[test]
@@ -80,8 +82,8 @@ fn status_suggests_starting_node_that_has_entry() {
     lab.wait_until(expected, || played::text(&status()).contains(expected).then_some(()));
 }
 
-/// The `lagging` nodes are down while "precious" is committed. Then all stop, and `damaged` loses it. These nodes are a
-/// majority, but they elect no leader until the others are back.
+/// Commits "precious" while the `lagging` nodes are down, stops all nodes, and damages that entry on node `damaged`.
+/// The damaged and lagging nodes form a majority, but must not elect a leader until the other nodes have restarted.
 fn check_committed_entry_survives(lab: &mut Lab, damaged: usize, lagging: &[usize], kind: Damage) {
     append_everywhere(lab, "first");
     lab.wait_for_trust();
@@ -98,12 +100,12 @@ fn check_committed_entry_survives(lab: &mut Lab, damaged: usize, lagging: &[usiz
     let (leaders, old_events, old_pre_votes) = (lab.leaders(), lab.events(damaged).len(), pre_votes(lab));
     [&[damaged], lagging].concat().into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_lines(damaged, &format!(", but {entry} is committed"), 3);
-    lab.wait_until("it asks for pre-votes", || (pre_votes(lab) > old_pre_votes).then_some(()));
+    lab.wait_until("the damaged node requests a pre-vote", || (pre_votes(lab) > old_pre_votes).then_some(()));
     assert_eq!(lab.leaders(), leaders, "{}", lab.story());
     let mut errors = Vec::new();
     for event in lab.events(damaged).split_off(old_events) {
         match event.fact {
-            Fact::State { .. } => lab.fail(&format!("it has changed its role: {event}")),
+            Fact::State { .. } => lab.fail(&format!("the damaged node changed its role: {event}")),
             Fact::Error { text } => errors.push(text),
             _ => {}
         }
@@ -124,7 +126,7 @@ fn check_committed_entry_survives(lab: &mut Lab, damaged: usize, lagging: &[usiz
     lab.wait_for_lines(damaged, &format!("recovered committed entry {entry}"), 1);
     lab.wait_for_trust();
     let violated: Vec<Property> = lab.violations().iter().map(|violation| violation.property).collect();
-    assert!(violated.contains(&Property::KeptOnDisk), "`verify` reports the loss: {violated:?}");
+    assert!(violated.contains(&Property::KeptOnDisk), "the checker must report the data loss: {violated:?}");
     assert!(!violated.contains(&Property::LeaderCompleteness), "{}", lab.story());
 }
 
@@ -143,7 +145,8 @@ fn five_nodes_lose_no_committed_entry() {
     check_committed_entry_survives(&mut Lab::start(5), 2, &[4, 5], Damage::FlippedBit);
 }
 
-/// Candidates that know of the readmission name the node's disk, and it skips the checks of `may_vote_in` for them.
+/// A node that has lost its disk is *readmitted* with a new one. It then skips `may_vote_in` for candidates that
+/// confirm the new disk, but it must still check for the missing entry.
 #[test]
 fn readmitted_node_waits_for_missing_entry() {
     let mut lab = Lab::start(3);
@@ -188,7 +191,8 @@ fn deleting_committed_file_abandons_missing_entry() {
     assert!(!contains_precious(&lab.wait_for_equal_logs()));
 }
 
-/// node_1 gets an older `wal.1`. The test plays a leader that sends it a part of what it lacks, and commits that part.
+/// Replaces the log file of node_1 with an older version. The test then poses as a leader, which sends and commits only
+/// the first of the missing entries.
 #[test]
 fn node_keeps_waiting_after_restart_during_catch_up() {
     let mut lab = Lab::start(3);
@@ -207,11 +211,12 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
 
     lab.start_node(1);
     lab.wait_for_lines(1, &format!("-> t{}: entry {entry} is committed", entry.term), 1);
-    // The log of node_3 has its disk, the cluster and the entries, all in the words of the protocol.
+    // Build the messages from the log file of node_3. It stores the disk id, the cluster id and the entries in the same
+    // format as the wire protocol.
     let log = fs::read_to_string(lab.data_dir(3).join("wal.1")).unwrap();
-    let field = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("a field");
+    let field = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("the log contains the field");
     let next = log.lines().rev().find_map(|line| line.split_once(&format!(" entry {}@", old_last.index + 1)));
-    let (index, next) = (old_last.index + 1, next.expect("the next entry").1);
+    let (index, next) = (old_last.index + 1, next.expect("node_3 has the next entry").1);
     let mut leader = lab.open(1);
     leader.send(&format!("hello node_3 of 3 {} {}", field("disk="), field("cluster="))).unwrap();
     leader
@@ -220,7 +225,7 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
             entry.term
         ))
         .unwrap();
-    lab.wait_until("it commits the part", || lab.status(1).filter(|status| status.commit == index));
+    lab.wait_until("node_1 commits the entry", || lab.status(1).filter(|status| status.commit == index));
     assert_eq!(read_committed_file(&lab, 1), committed_file);
 
     lab.kill(1);
@@ -232,7 +237,8 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
     assert!(contains_precious(&lab.wait_for_equal_logs()), "{}", lab.story());
 }
 
-/// As after `cp -r` of running nodes: on the nodes `ahead`, the file `committed` is newer than every log.
+/// Imitates `cp -r` of running nodes. On the nodes in `ahead`, the file `committed` refers to an entry that no log
+/// contains.
 fn check_copies_form_cluster(size: usize, settings: &[(&str, &str)], ahead: &[usize]) {
     let mut lab = Lab::start_with(size, settings);
     append_everywhere(&lab, "first");
@@ -250,8 +256,8 @@ fn check_copies_form_cluster(size: usize, settings: &[(&str, &str)], ahead: &[us
 
     let entries: Vec<EntryId> = ahead.iter().map(|node| saved_entry(&lab, *node)).collect();
     (1..=size).for_each(|node| lab.start_node(node));
-    // A committed entry of a later term ends the wait. After an election during the copy, the term may be used again,
-    // and then the log must reach the lost entry's index.
+    // Committing an entry of a later term ends the wait. If there was an election during the copy, the new leader may
+    // reuse the missing entry's term. The log must then grow to that entry's index.
     if entries[0].term > copied.term {
         (0..entries[0].index).for_each(|_| _ = lab.append("more"));
     }
@@ -273,7 +279,7 @@ fn copies_form_cluster_if_all_committed_files_are_ahead() {
     check_copies_form_cluster(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
 }
 
-/// Each log has the entry's id, so no peer is older. But none has the checksum.
+/// Every log contains the saved entry id, so no peer is less up-to-date. However, no log matches the saved checksum.
 #[test]
 fn cluster_recovers_if_all_committed_checksums_mismatch() {
     let mut lab = Lab::start(3);

@@ -1,5 +1,5 @@
-//! Runs the programs on Linux with the documented behaviour of Windows and macOS, which `other_systems/preload.rs`
-//! imitates. This shows what the programs do then. It does not show that those systems behave so.
+//! Runs the programs on Linux while `other_systems/preload.rs` imitates the documented behaviour of Windows and macOS.
+//! The tests check how the programs handle that behaviour, not whether the real systems match the imitation.
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 #![cfg(debug_assertions)] // other builds ignore RAFT_LAB_WINDOWS_SOCKETS
 
@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use crate::common::terminal::Terminal;
 use crate::common::{CALM, Lab, PATIENCE, PATIENT, TempDir, clean_command, free_ports, preload, started_by};
 
-/// An imitated system.
 struct ImitatedSystem {
     /// The behaviours to imitate, separated by commas.
     behaviours: &'static str,
@@ -34,8 +33,8 @@ impl ImitatedSystem {
         command
     }
 
-    /// These functions use the programs of this build, because those of `PROGRAMS` ignore the variable above, and may be
-    /// linked statically.
+    /// This method and the next always use the binaries of this build. Those in `$PROGRAMS` ignore
+    /// `RAFT_LAB_WINDOWS_SOCKETS`, and may be linked statically.
     fn client(&self) -> Command {
         self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
     }
@@ -57,7 +56,7 @@ impl ImitatedSystem {
     }
 }
 
-/// A running `client cluster` of one node, whose output goes to a file.
+/// A running `client cluster` with one node, and the directory that contains its output file.
 struct ClusterProcess(Child, TempDir);
 
 impl ClusterProcess {
@@ -138,7 +137,8 @@ fn ipv6_only_host_name_is_reported() {
     lab.wait_for_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
 }
 
-/// The client searches for another node after each "not ready", long before a refusal arrives.
+/// After each "not ready" reply, the client searches for another node. It does so long before a stopped node's port
+/// refuses the connection, which takes 2 s on Windows.
 #[test]
 fn windows_client_lists_stopped_nodes_despite_unready_node() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
@@ -148,8 +148,8 @@ fn windows_client_lists_stopped_nodes_despite_unready_node() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
-/// The story crashes all three nodes, which restart after 1 s. It finds them up to 2 s later, and only then stops
-/// their timers, so the election timeout must be longer.
+/// The scenario crashes all three nodes, which restart after 1 s. The client may need 2 s more to reconnect and stop
+/// their timers, so the election timeout must be longer than that.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
     let lab = Lab::start_with(3, &PATIENT);
@@ -176,7 +176,7 @@ fn windows_frozen_peer_is_reported_as_lost() {
 fn windows_socket_is_never_used_after_timeout() {
     let windows = ImitatedSystem::new("windows");
     let lab = windows.start_cluster();
-    // The client waits for a reply, which takes longer than its poll interval.
+    // Delay the reply to the client for longer than the client's poll interval.
     let leader = lab.wait_for_leader();
     for node in lab.others(leader) {
         lab.fault(leader, &format!("delay {node} 200ms")).unwrap();
@@ -184,7 +184,7 @@ fn windows_socket_is_never_used_after_timeout() {
     windows.run(&lab, &["append", "slow"]);
     windows.run(&lab, &["heal"]);
 
-    // The node writes more than the socket holds, and the client starts to read late.
+    // The node's writes block, because the replies exceed the socket buffer and the client starts reading late.
     let long = "x".repeat(60_000);
     lab.append(&long);
     let mut connection = lab.open(lab.wait_for_leader());

@@ -1,5 +1,5 @@
-//! Tests how the client finds the leader, retries and reads pages. The nodes are mocks: the test has their answers, and
-//! checks the requests.
+//! Tests the `client` binary against mock nodes: leader discovery, retries, sessions, paged reads, status and usage
+//! errors. Each test scripts the nodes' replies, and checks the client's requests and output.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -14,7 +14,7 @@ fn client_reaches_leader_at_configured_address() {
     let leader = leader();
     let follower = Played::with(&exchanged(STATUS_2), |line| match line {
         "session" => Reply::Say(SESSION.to_string()),
-        // A name without meaning outside the cluster's own network.
+        // This host name resolves only inside the cluster's own network.
         _ => say("redirect node_2 node_2.invalid:1234"),
     });
     let output = client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
@@ -32,7 +32,8 @@ fn append_waits_for_election_and_retries() {
             return Reply::Say(SESSION.to_string());
         }
         if line == "status" {
-            // While there is no leader the client only looks, and leaves no request in the node's log.
+            // While there is no leader, the client must only poll the status, so that the node logs no refused
+            // requests.
             status_requests += 1;
             let leader_status = exchanged(STATUS_1);
             return say(&if status_requests > 3 {
@@ -77,7 +78,7 @@ fn session_expired_before_first_write_is_replaced() {
     assert_eq!(node.appends(), ["append 1-00000000000000aa 1 \"x\"", "append 2-00000000000000aa 1 \"x\""]);
 }
 
-/// A thousand others have come while it was idle. Nothing of the next line was sent, so a new session is safe.
+/// Other sessions have evicted this one while it was idle. The next line was not accepted, so a new session is safe.
 #[test]
 fn session_expired_between_input_lines_is_replaced() {
     let mut sessions = 0;
@@ -100,7 +101,7 @@ fn session_expired_between_input_lines_is_replaced() {
     }
     drop(input);
     let output = process.wait_with_output().unwrap();
-    assert!(text(&output.stderr).contains("+1\n"), "the new session goes on after the first line: {output:?}");
+    assert!(text(&output.stderr).contains("+1\n"), "the resume token must count the first line: {output:?}");
 }
 
 #[test]
@@ -116,7 +117,7 @@ fn expired_session_from_lagging_node_is_replaced() {
         "session" => say("session 0-00000000000000aa"),
         _ => say(&redirect),
     });
-    // The redirect did not take the string, so nothing can be there twice.
+    // The lagging node only redirected the request, so a retry in a new session cannot create a duplicate.
     done(&client(&[&lagging.address], &["append", "x"]), "ok 9@2 \"x\"\n");
     assert_eq!(lagging.appends().len(), 1);
 }
@@ -140,7 +141,8 @@ fn timeout_error_states_whether_append_may_still_commit() {
     let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"]);
     let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     gave_up(&output, &parts);
-    // It steps down with its refusal. Otherwise a retry could be in flight at the timeout, and may still be committed.
+    // The mock steps down when it refuses the request. Otherwise a retry could be in flight at the timeout, and its
+    // outcome would be unknown.
     let mut status = STATUS_1.to_string();
     let refusing = Played::new(move |line| match line {
         "status" => say(&status),
@@ -188,8 +190,8 @@ fn in_flight_appends_are_resent_in_order_after_disconnect() {
             return Reply::Close;
         }
         let seq: u64 = line.split(' ').nth(2).unwrap().parse().unwrap();
-        // As the store does: the next number is applied, a repeated one is answered from memory.
-        assert!(seq <= next_seq, "a gap: {line}");
+        // Like a real node, apply the next sequence number, and answer an earlier one with its original result.
+        assert!(seq <= next_seq, "skipped a sequence number: {line}");
         next_seq = next_seq.max(seq + 1);
         say(&format!("ok {}@1", seq + 1))
     });
@@ -229,7 +231,7 @@ fn invalid_stdin_line_fails_even_if_stdout_is_closed() {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(process.stdout.take());
     process.stdin.take().unwrap().write_all(b"good\n\xff\n").unwrap();
-    // The output depends on whether the second line was read before the first answer came.
+    // The error depends on whether the client reads the second line before the first reply arrives.
     let output = process.wait_with_output().unwrap();
     let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
@@ -244,9 +246,9 @@ fn paged_log_read_resumes_after_disconnect() {
         requests += 1;
         match (line, requests) {
             ("log", _) => say("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
-            // Half a page, then silence: no part of it may be printed twice.
+            // Close the connection instead of sending the second page. No entry may be printed twice.
             ("log from=4", 2) => Reply::Close,
-            // On a new connection it reads the last printed entry again.
+            // After reconnecting, the client reads the last printed entry again.
             ("log from=3", _) => say("3@1 \"b\\n\"\n5@3 \"c\"\nend next=6 commit=5"),
             _ => say("error bad-request unexpected"),
         }
@@ -295,7 +297,7 @@ fn status_shows_row_for_dead_node() {
                  node_3  down      -     -       -     -       -        -    -         connection refused\n";
     let output = client(&addresses, &["status"]);
     done(&output, &format!("{table}{throughput}"));
-    // Without any snapshot there is no column for it.
+    // The snapshot column is omitted if no node has a snapshot.
     done(
         &client(&[&node_1.address], &["status"]),
         &format!(
@@ -327,7 +329,7 @@ fn status_fails_but_prints_rows_if_all_nodes_are_down() {
     assert_eq!(text(&output.stdout).matches("down").count(), 2);
 }
 
-/// It runs, so the fix is not to start it.
+/// The node is running, so the help must not suggest starting it.
 #[test]
 fn node_at_connection_limit_is_not_reported_as_down() {
     let full_node = Played::new(|_| say("error too-many-connections all places are taken"));
@@ -349,7 +351,7 @@ fn watch_prints_log_lines_and_reports_lost_node() {
         requests += 1;
         if requests > 2 { Reply::Hang } else { say(&format!("ok watching node_2\n{line}")) }
     });
-    // It prints its lines and then nothing; the end of the test cuts the connection. So this checks the first lines.
+    // `watch` never exits by itself, so check only the first line of each output stream.
     let mut process =
         command(&[&nobody(), &node.address], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stdout = String::new();
@@ -416,7 +418,7 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
     };
     let short_help = help(&["--help"]);
     assert_eq!(commands(&short_help), ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]);
-    // The command above the page and the prompt below it take two more rows.
+    // A terminal has 24 rows. The command line and the next prompt take two of them.
     assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
     let all_commands = commands(&help(&["help", "all"]));
     assert_eq!(all_commands.len(), 22, "{all_commands:?}");
@@ -435,7 +437,7 @@ fn usage_error_points_to_help_and_omits_obsolete_options() {
     assert!(!unknown.contains("--jobs") && !unknown.contains("--real-time"), "{unknown}");
 }
 
-/// A frozen node accepts a connection and says nothing. The others are healed meanwhile.
+/// The frozen node accepts a connection but never replies. The healthy node must receive its `heal` in the meantime.
 #[test]
 fn frozen_node_does_not_delay_healing_of_other_nodes() {
     let ((request_sender, request_receiver), (result_sender, result_receiver)) = (channel(), channel());

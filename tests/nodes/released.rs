@@ -1,8 +1,9 @@
-//! What released versions have stored opens whole: `tests/released` has a folder for each of them.
+//! Checks that this version opens the data of every released version without loss. `tests/released` has a directory for
+//! each release, with several fixtures in it.
 //!
-//! In such a folder are the data directories of three killed nodes, and what they held: `log.txt` as `client log`
-//! prints it, `lists.txt` with each key and its strings, `retry.txt` with an old request and its answer. 98df1f8 has
-//! more of them: `format_tests.rs` says which.
+//! A fixture contains the data directories of three killed nodes, and their expected content: `log.txt` is the output
+//! of `client log`, `lists.txt` has each key with its values, and `retry.txt` has a request and its reply. Release
+//! 98df1f8 has additional fixtures, which `format_tests.rs` describes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ fn subdirs(path: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect()
 }
 
-/// Three nodes with copies of the folder's data.
+/// Starts three nodes on copies of the fixture's data directories.
 fn start_from_fixture(fixture: &Path) -> Lab {
     let mut lab = Lab::prepare(3, &[]);
     for node in 1..=3 {
@@ -30,7 +31,7 @@ fn start_from_fixture(fixture: &Path) -> Lab {
     lab
 }
 
-/// All keys but the lab's log with their strings, a line each, as this node has them.
+/// Returns one line for each key in the node's store, with the key and its values. Omits the key "log".
 fn key_value_lines(lab: &Lab, node: usize) -> Vec<String> {
     let request = |line: &str| lab.ask(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
     let keys = request("keys local").into_iter().filter_map(|line| {
@@ -50,7 +51,7 @@ fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// All nodes hold what the folder says, and the strings that were added since.
+/// Asserts that all nodes have the fixture's data, and that the log ends with the `added` strings.
 fn assert_has_fixture_data(lab: &Lab, fixture: &Path, added: &[String]) {
     let log = lab.wait_for_equal_logs();
     assert!(log == [read_lines(fixture, "log.txt"), added.to_vec()].concat(), "{}: {log:#?}", fixture.display());
@@ -71,7 +72,7 @@ fn check_fixture_opens(fixture: &Path) {
     }
     let retry = read_lines(fixture, "retry.txt");
     let leader = lab.wait_for_leader();
-    lab.wait_until("the old answer to an old request", || {
+    lab.wait_until("a retried request gets its original reply", || {
         (lab.ask(leader, &retry[0]).ok()? == retry[1..]).then_some(())
     });
     assert_has_fixture_data(&lab, fixture, &added);
@@ -79,8 +80,8 @@ fn check_fixture_opens(fixture: &Path) {
     lab.judge();
 }
 
-/// Writes what a client of the lab may write, and kills all nodes. With `lose_disk`, a node loses its disk and is
-/// readmitted.
+/// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. With `lose_disk`, one node
+/// first loses its disk and is readmitted with a new one.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     let mut lab = Lab::start_with(3, settings);
     let session = lab.ask(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
@@ -122,7 +123,7 @@ fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     files.iter().for_each(|(name, text)| fs::write(fixture.join(name), text).unwrap());
 }
 
-/// A log file ends with up to 4 MiB of NULs. The repository keeps only a few of them.
+/// Removes most of the zero padding at the end of the log files, which can be up to 4 MiB.
 fn shorten_padding(dir: &Path) {
     for path in fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()) {
         let mut bytes = fs::read(&path).unwrap();
@@ -131,6 +132,7 @@ fn shorten_padding(dir: &Path) {
     }
 }
 
+/// With `ADD_RELEASED=<commit>`, this first creates the fixtures of a new release.
 #[test]
 fn data_of_every_release_opens_without_loss() {
     if let Ok(version) = std::env::var("ADD_RELEASED") {
@@ -141,13 +143,14 @@ fn data_of_every_release_opens_without_loss() {
     }
     let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|version| subdirs(version)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");
-    // A cluster takes about 11 files, and macOS by default allows 256 for all tests together.
+    // Limit the parallelism. A cluster needs about 11 open files, and macOS by default allows 256 for all tests
+    // together.
     for batch in fixtures.chunks(6) {
         thread::scope(|scope| batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens(fixture)))));
     }
 }
 
-/// A node remembers the disks of the others, also those that it met with an earlier version.
+/// A node must still recognise the disk ids that an earlier version recorded for its peers.
 #[test]
 fn disk_lost_during_upgrade_is_detected() {
     let fixture = releases_dir().join("98df1f8/plain");
@@ -167,6 +170,7 @@ fn disk_lost_during_upgrade_is_detected() {
 #[test]
 fn release_table_ends_with_current_version() {
     let rows = include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
+    // The columns are the version, the commit and the data format.
     let rows: Vec<Vec<&str>> =
         rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
     for release_dir in subdirs(&releases_dir()) {

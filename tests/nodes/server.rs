@@ -1,4 +1,5 @@
-//! Tests the HTTP server as the handout uses it, and what it refuses. `src/http` has the tests of the bytes.
+//! Tests the HTTP service (`client web`) with the requests of the course assignment, and with invalid requests.
+//! `src/http` has the unit tests for HTTP parsing.
 
 mod experiment;
 
@@ -35,7 +36,7 @@ fn assignment_requests_work_with_curl() {
         assert_eq!(curl(&["-H", content_type, "-d", append, &web.url(node, &key)]), "204");
         let response = curl(&[&web.url(node % 3 + 1, &format!("{key}?consistency=linearizable"))]);
         assert_eq!(response, "[\"cat\",\"dog\",\"mouse\"]\n200");
-        // A node's own copy has the list a moment after the write.
+        // A node may apply the write shortly after the response is sent.
         lab.wait_until("the list is on each node", || {
             (web.get(node, &key).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
         });
@@ -44,7 +45,7 @@ fn assignment_requests_work_with_curl() {
         assert!(fields.trim_end().ends_with("\"enabled_code_version\":0,"), "{status}");
         assert!(syncing.strip_suffix("}\n200").is_some_and(|seconds| seconds.parse::<f64>().is_ok()), "{status}");
     }
-    // A body whose length curl does not know beforehand, and one for which it asks first.
+    // Send a large body in chunks, and then with `Expect: 100-continue`.
     let long = format!("{{\"type\": \"PUT\", \"value\": [\"{}\"]}}", "x".repeat(60_000));
     for extra_headers in [&["-H", "Transfer-Encoding: chunked"][..], &["-H", "Expect: 100-continue"]] {
         let url = web.url(1, "/keys/long");
@@ -63,7 +64,8 @@ fn assignment_requests_work_with_curl() {
     assert!(head.contains("200 OK") && head.contains("Content-Length: 22") && !head.contains("mouse"), "{head}");
 }
 
-/// A head that never ends, and one that arrives a byte at a time: each has a limit for the whole.
+/// One client stops in the middle of its headers, and the other sends them one byte at a time. The timeout applies to
+/// the whole request head.
 #[test]
 #[ignore = "long"]
 fn slow_request_head_times_out_with_408() {
@@ -77,12 +79,12 @@ fn slow_request_head_times_out_with_408() {
         slow_client.write_all(b"GET /keys HTTP/1.1\r\nX: ").unwrap();
         let result =
             while_trickling(&slow_client, Duration::from_millis(100), || (&slow_client).read_exact(&mut status_line));
-        result.expect("a byte now and then keeps it for ever");
+        result.expect("the server must time out although bytes keep arriving");
         assert_eq!(&status_line[9..], b"408");
     });
 }
 
-/// The list of addresses is not in the order of the nodes, and the lab's log is empty.
+/// The addresses are listed in reverse order, but each HTTP port must still serve the node with its number.
 #[test]
 fn ports_map_to_nodes_and_requests_are_validated() {
     let lab = Lab::start_with(3, &CALM);
@@ -115,7 +117,7 @@ fn ports_map_to_nodes_and_requests_are_validated() {
         assert!(response.error().contains(part), "{body}: {}", response.body);
     }
     let put = r#"{"type":"PUT","value":["x"]}"#;
-    // A form can send these, and any script without asking first.
+    // Another site could send these content types from a form, or from a script without a CORS preflight.
     for content_type in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"]
     {
         web.ask(1, "POST", "/keys/a", &[("Content-Type", content_type)], put).expect(415);
@@ -152,7 +154,7 @@ fn ports_map_to_nodes_and_requests_are_validated() {
     }
 }
 
-/// Each string is there once and in order, although the leader dies meanwhile, with clients at every port.
+/// A client writes through each port while the leader is killed. Every value must be stored once and in order.
 #[test]
 fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
@@ -171,7 +173,9 @@ fn http_writes_survive_leader_crash_exactly_once() {
                 })
             })
             .collect();
-        lab.wait_until("a write through each port", || (1..=3).all(|key| any_node_has_value(&lab, key)).then_some(()));
+        lab.wait_until("each port has served a write", || {
+            (1..=3).all(|key| any_node_has_value(&lab, key)).then_some(())
+        });
         lab.kill(leader);
         lab.wait_for_leader();
         lab.start_node(leader);
@@ -184,7 +188,6 @@ fn http_writes_survive_leader_crash_exactly_once() {
     }
 }
 
-/// Does a node know a string under this key?
 fn any_node_has_value(lab: &Lab, key: usize) -> bool {
     lab.running()
         .iter()
@@ -206,26 +209,30 @@ fn error_503_states_whether_write_may_still_commit() {
             response.body
         );
         assert!(response.error().contains(reason), "{}", response.body);
-        assert!(!response.error().contains(" --"), "an HTTP client has no options: {}", response.body);
+        assert!(!response.error().contains(" --"), "the error mentions a command-line flag: {}", response.body);
     };
     assert_refused(followers[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
     for node in &followers {
         #[cfg(unix)]
         lab.pause(*node);
-        // Windows cannot stop a process with a signal, so the followers hold back their answers instead.
+        // Windows cannot pause a process with a signal, so the followers hold back their replies instead.
         #[cfg(windows)]
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
             assert_eq!(lab.fault(*node, &fault).unwrap(), "ok fault");
         }
     }
-    // The leader takes it, and waits for a majority that does not come.
+    // The leader accepts the write, but cannot reach a majority.
     assert_refused(followers[0], "/keys/a", "may still be committed", true);
     followers.iter().for_each(|node| lab.kill(*node));
     lab.wait_until("the leader steps down", || (lab.status(leader)?.leader.is_none()).then_some(()));
     assert_refused(leader, "/keys/a", "", false);
     let read = web.get(leader, "/keys").expect(200);
     let seconds = read.field("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
-    assert!(seconds.is_some_and(|seconds| seconds > 0.0), "it was leader before: {}", read.head);
+    assert!(
+        seconds.is_some_and(|seconds| seconds > 0.0),
+        "expected the time since the node stepped down: {}",
+        read.head
+    );
     let web = if cfg!(windows) { Web::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
     let response = web.get(followers[1], "/keys/a").expect(503);
     assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
@@ -233,11 +240,11 @@ fn error_503_states_whether_write_may_still_commit() {
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);
 }
 
-/// The user did not choose these ports, and another program has one of them.
+/// The default ports are 8080 to 8082. If one is taken, the server tries 8090, 8100 and so on.
 #[test]
 fn web_uses_next_free_ports_if_default_is_taken() {
     let lab = Lab::prepare(3, &[]);
-    // If this fails, another program has it already, which is the same.
+    // If binding fails, another program already has the port, which is just as good for this test.
     let _taken = TcpListener::bind(("127.0.0.1", 8081));
     let mut child = clean_command(program("client"))
         .env("CLUSTER", lab.peers())
@@ -278,20 +285,20 @@ fn web_validates_ports_and_flags_before_printing() {
         assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{stderr}");
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
-    // A replay has one page, not one for each node.
+    // A replay needs only one port, so it succeeds although the third port is taken.
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
     let output = command(&lab, base, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let output = command(&lab, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
-    // It ends when its standard input does.
+    // The server exits when its standard input is closed.
     let mut child = command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());
     let deadline = Instant::now() + PATIENCE;
     while child.try_wait().unwrap().is_none() {
-        assert!(Instant::now() < deadline, "it did not end");
+        assert!(Instant::now() < deadline, "`client web` did not exit");
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -317,7 +324,8 @@ fn body_may_start_with_byte_order_mark() {
     assert_eq!(web.get(1, "/keys/a").expect(200).body.matches("\"Jürgen 🦀\"").count(), 3);
 }
 
-/// Without check-quorum it stays the leader. Its followers accept connections, and their answers are held back.
+/// `PRE_VOTE=off` also disables check-quorum, so the leader does not step down. Its followers stay connected, but hold
+/// back their replies.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
     let lab = Lab::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
@@ -328,7 +336,7 @@ fn leader_without_replies_from_majority_reports_no_quorum() {
             assert_eq!(lab.fault(follower, &fault).unwrap(), "ok fault");
         }
     }
-    let seconds: f64 = lab.wait_until("it has connections, but no quorum", || {
+    let seconds: f64 = lab.wait_until("the leader reports connections but no quorum", || {
         let explanation = web.get(leader, "/admin/status/explain").expect(200).body;
         explanation.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
     });

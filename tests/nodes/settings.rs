@@ -1,4 +1,4 @@
-//! The node's command line for its users: exit codes, and what is printed where.
+//! Tests the command line and environment variables of `node`: exit codes, error messages and help.
 
 use std::process::{Output, Stdio};
 
@@ -7,15 +7,15 @@ use raft_lab::event::paint::RESET;
 
 use crate::common::{Lab, clean_command, program};
 
-/// Runs the node with only these settings. If it starts against expectation, it ends at once with its standard input,
-/// and with exit code 0.
+/// Runs `node` with only these arguments and variables, and with an empty standard input.
 fn run_node(args: &[&str], environment: &[(&str, &str)]) -> Output {
     let mut command = clean_command(program("node"));
     command.args(args).envs(environment.iter().copied()).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the node: {error}"))
 }
 
-/// A wrong setting: exit code 2, nothing on standard output, one line on standard error.
+/// Runs `node`, and returns its error message. Asserts that it exits with code 2, prints nothing to standard output,
+/// and prints one line to standard error.
 fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
     let output = run_node(args, environment);
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -28,7 +28,7 @@ fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
 #[test]
 fn invalid_setting_error_shows_name_value_and_range() {
     let long = "x".repeat(5000);
-    // A flag and its variable, a wrong value, and words about what is allowed.
+    // Each case has a flag, its variable, an invalid value, and the expected description of the valid values.
     for (flag, variable, value, allowed) in [
         ("--id", "NODE_ID", "0", "a number from 1 to 3"),
         ("--id", "NODE_ID", "4", "a number from 1 to 3"),
@@ -133,7 +133,7 @@ fn help_lists_each_flag_with_variable_and_default() {
     }
 }
 
-/// The tests rely on `--stop-with-stdin` to leave no node behind.
+/// The other tests rely on `--stop-with-stdin` to avoid orphaned nodes.
 #[test]
 fn node_exits_when_stdin_closes() {
     let mut lab = Lab::start(1);
@@ -141,6 +141,8 @@ fn node_exits_when_stdin_closes() {
     assert_eq!(lab.stop(1).code(), Some(0));
 }
 
+/// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. With `MARKS=off`, a client
+/// that watches the node still receives marks.
 #[test]
 fn marks_off_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {
@@ -152,7 +154,7 @@ fn marks_off_affects_only_standard_output() -> std::io::Result<()> {
         watcher.line()?;
         for printed in lab.marked_lines(1) {
             let watched = watcher.line()?;
-            let (text, _) = Mark::split(&watched).expect("a watcher gets marks");
+            let (text, _) = Mark::split(&watched).expect("a watched line has a mark");
             let (before, after) = printed.split_once(text).expect(&printed);
             assert_eq!(after, if before.is_empty() { "" } else { RESET }, "{printed:?}");
         }

@@ -1,4 +1,5 @@
-//! Slow is not dead, with real nodes: a slow link, a reader of the log that stalls, a process that was stopped.
+//! Checks that real nodes do not mistake slowness for failure. The tests use a slow link between nodes, a stalled
+//! reader of standard output, and paused processes.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,11 +14,11 @@ use raft_lab::event::Fact;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
 
-/// One pause of the slow link.
+/// The delay after each chunk on a throttled link, which therefore forwards 100 chunks per second.
 const CHUNK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A link to `target` that carries this many bytes per second. The bytes that come back are few. It lives as long as
-/// the test's process.
+/// Starts a proxy that forwards `bytes_per_second` to `target`, and returns its address. Replies are small, and are not
+/// throttled. The proxy runs until the test process exits.
 fn start_slow_proxy(target: SocketAddr, bytes_per_second: &Arc<AtomicU64>) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
@@ -50,7 +51,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
     let _ = to.shutdown(std::net::Shutdown::Both);
 }
 
-/// The lines with which this node stood for election: there should be none.
+/// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
 fn election_lines(lab: &Lab, node: usize) -> Vec<String> {
     lab.lines(node)
         .into_iter()
@@ -74,13 +75,13 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
     for _ in 0..16 {
         lab.append(&text);
     }
-    // A message of 512 KiB takes three times as long as the longest election timeout, 800 ms.
+    // At this rate, a message of 512 KiB takes three times as long as the maximum election timeout of 800 ms.
     rate.store(200_000, Ordering::Relaxed);
     lab.start_node(3);
     lab.wait_until("node_3 has caught up", || lab.status(3).filter(|status| status.commit.max(1) >= 17));
     let election_lines_before = election_lines(&lab, 3).len() + election_lines(&lab, leader).len();
 
-    // Now only its answers keep the leader in office.
+    // The leader is node 1 or 2. Kill the other of the two, so that the leader needs node_3 for its majority.
     lab.kill(3 - leader);
     let before = lab.status(leader).map(|status| (status.role, status.term));
     let mut client = lab.connect(leader)?;
@@ -104,7 +105,7 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
 #[test]
 fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let mut lab = Lab::prepare(3, &[]);
-    // Three nodes in one terminal.
+    // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
     for node in 1..=3 {
         let mut command = lab.command(node);
@@ -113,17 +114,17 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     }
     drop(writer);
     let leader = lab.wait_for_leader();
-    // No one reads. These lines fill the pipe and wait; heartbeats go on.
+    // The pipe is not read yet. These lines fill it, but the nodes must keep sending heartbeats.
     for number in 0..60 {
         lab.append(&format!("{number} {}", "x".repeat(900)));
     }
     let terms: Vec<_> = (1..=3).map(|node| lab.status(node).map(|status| status.term)).collect();
-    // Longer than the election timeout, which was once the log's patience.
+    // A node must tolerate blocked output for longer than the election timeout.
     thread::sleep(Duration::from_millis(1500));
     (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
     assert_eq!((1..=3).map(|node| lab.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
-    // A stopped process learns nothing about its reader.
+    // The time for which a process is paused must not count as blocked output.
     #[cfg(unix)] // SIGSTOP
     {
         (1..=3).for_each(|node| lab.pause(node));
@@ -133,7 +134,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     lab.append("after the stop");
     (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
 
-    // The reader comes back, and no line is missing.
+    // Read the pipe now. No line may be missing.
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || BufReader::new(reader).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     let (mut text, mut commits) = (String::new(), 0);
@@ -142,7 +143,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
         commits += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
         text += &(line + "\n");
     }
-    // A node that hears late commits several entries in one line: what counts is that its lines leave no entry out.
+    // A lagging node may log several commits in one line, so check only that its COMMIT lines cover every entry.
     let mut logs = LogReader::new();
     logs.read("the terminal", text.as_bytes()).unwrap();
     let logs = logs.finish().split().remove(0);

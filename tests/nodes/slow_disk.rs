@@ -1,4 +1,5 @@
-//! A slow disk or a slow link makes requests slow, and nothing else: real nodes, the real client, the HTTP service.
+//! Checks that a slow disk or a slow link only delays requests, and causes no failures or duplicate entries. The tests
+//! use real nodes, the real client and the HTTP service.
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 
 use std::io::Write;
@@ -9,7 +10,7 @@ use crate::common::played::{client, command, done, gave_up, text};
 use crate::common::web::Web;
 use crate::common::{Lab, TempDir, preload, started_by};
 
-/// No election, although a sync takes seconds.
+/// The election timeout is long enough to avoid elections even if a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
 
 /// Three nodes whose disks the test can slow down.
@@ -26,7 +27,7 @@ impl SlowLab {
         preload("slow_disk", &library);
         let mut lab = Lab::prepare(3, &TIMERS);
         for node in 1..=3 {
-            // The node of this build: that of `PROGRAMS` may be linked statically.
+            // Use the binary of this build, because the one in `$PROGRAMS` may be linked statically.
             let mut command = started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(node));
             command.env("LD_PRELOAD", &library).env("SLOW_SYNC", dir.path().join("millis"));
             lab.start_as(node, command);
@@ -38,6 +39,7 @@ impl SlowLab {
         SlowLab { lab, dir, leader }
     }
 
+    /// Adds this delay to every later sync on all nodes.
     pub fn set_sync(&self, millis: u64) {
         std::fs::write(self.dir.path().join("millis"), millis.to_string()).unwrap();
     }
@@ -47,10 +49,11 @@ impl SlowLab {
     }
 
     fn last_index(&self) -> u64 {
-        self.lab.status(self.leader).expect("the leader answers").last.index
+        self.lab.status(self.leader).expect("the leader reports its status").last.index
     }
 
-    /// Makes five changes and three reads at the same time, in all ways. Each succeeds, and each change is one entry.
+    /// Makes five writes and three reads concurrently, through the command line and HTTP. Each request must succeed,
+    /// and each write must add exactly one entry.
     fn assert_serves_concurrent_requests(&self) {
         let (before, web) = (self.last_index(), Web::start(&self.lab, &["--timeout", "30"]));
         let assert_output_contains = |output: Output, part: &str| {
@@ -68,7 +71,7 @@ impl SlowLab {
             scope.spawn(|| assert_output_contains(self.client(&["put", "a", "cat"]), "\"cat\""));
             scope.spawn(|| assert_output_contains(append_lines(), "\"two\""));
             scope.spawn(|| web.post(1, "/keys/b", r#"{"type": "PUT", "value": "dog"}"#).expect(204));
-            self.lab.wait_until("a write is under way", || {
+            self.lab.wait_until("a write has started", || {
                 let is_syncing = self.lab.ask(self.leader, "disk").ok()? != ["disk syncing=0.0"];
                 (is_syncing || self.last_index() > before).then_some(())
             });
@@ -92,7 +95,7 @@ fn slow_syncs_cause_no_duplicate_entries() {
     slow.lab.wait_for_equal_logs();
     for node in 1..=3 {
         slow.lab.wait_for_lines(node, "DISK       slow disk: write and sync took ", 1);
-        assert_eq!(slow.lab.lines_with(node, " DISK ").len(), 1, "one line per minute");
+        assert_eq!(slow.lab.lines_with(node, " DISK ").len(), 1, "expected at most one warning per minute");
     }
 }
 
@@ -136,7 +139,7 @@ fn long_sync_is_reported_as_slow_disk_not_as_down() {
     assert!(slow.lab.ask(slow.leader, "session").unwrap()[0].starts_with("session "));
 }
 
-/// The socket's buffers are full before the client has written its window.
+/// The socket buffers fill up before the client has sent its window of 64 requests.
 #[test]
 #[ignore = "long"]
 fn paused_leader_receives_each_string_once() {
@@ -145,10 +148,10 @@ fn paused_leader_receives_each_string_once() {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let mut input = process.stdin.take().unwrap();
     writeln!(input, "first").unwrap();
-    lab.wait_until("the first string is there", || (lab.log(1)?.len() == 1).then_some(()));
+    lab.wait_until("the first string is committed", || (lab.log(1)?.len() == 1).then_some(()));
     let before = lab.status(1).unwrap().last.index;
     lab.pause(1);
-    // A control character takes several bytes on the wire.
+    // A control character is escaped to several bytes on the wire.
     (0..64).for_each(|_| writeln!(input, "{}", "\u{1}".repeat(60_000)).unwrap());
     drop(input);
     thread::sleep(std::time::Duration::from_secs(8));

@@ -1,4 +1,4 @@
-//! A link between the client and a node that is slow or narrow, but makes progress.
+//! Tests the client over a link to the node that has a long connection delay or a low bandwidth, but still works.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -12,8 +12,8 @@ use crate::common::{Lab, PATIENCE};
 
 const CHUNKS_PER_SECOND: usize = 10;
 
-/// The address of a proxy for node 1. Each connection starts after `delay`, as with a slow name server, and then
-/// carries this many bytes per second each way.
+/// Starts a proxy for node 1, and returns its address. Each connection waits for `delay`, as with a slow name server,
+/// and then forwards `bytes_per_second` in each direction.
 fn start_slow_proxy(lab: &Lab, delay: Duration, bytes_per_second: usize) -> String {
     let (listener, node) = (TcpListener::bind("127.0.0.1:0").unwrap(), lab.address(1));
     let address = listener.local_addr().unwrap().to_string();
@@ -45,7 +45,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
     let lab = Lab::start(1);
     lab.append("first");
     let proxy = start_slow_proxy(&lab, Duration::from_secs(4), 10_000_000);
-    // The second address fails at once, and says nothing about the first.
+    // The second address fails at once. The client must still wait for the first.
     let addresses = format!("{proxy},{}", nobody());
     let web = Web::start_at(&addresses, 2, &["--timeout", "20"]);
     let assert_output_contains = |arguments: &[&str], part: &str| {
@@ -71,11 +71,11 @@ fn commands_work_if_connecting_takes_four_seconds() {
             }
         }
         let _ = (watch.kill(), watch.wait());
-        assert!(line.join().unwrap().is_some(), "watch prints nothing");
+        assert!(line.join().unwrap().is_some(), "`client watch` printed nothing");
     });
 }
 
-/// One string takes five seconds each way, and the page of three strings longer than the timeout.
+/// Each string takes five seconds to transfer. Reading all three takes longer than the client's timeout.
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
@@ -90,7 +90,7 @@ fn long_strings_pass_low_bandwidth_link() {
     });
 }
 
-/// A quick answer in between must not make the client forget how long a long line takes.
+/// A fast reply to a short request must not make the client's timeout too short for the next long request.
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
@@ -99,7 +99,8 @@ fn long_requests_between_short_ones_are_rarely_resent() {
     let (proxy, before) = (start_slow_proxy(&lab, Duration::ZERO, 15_000), lab.append("first").index);
     let output = client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
     assert!(output.status.success(), "{}", text(&output.stderr));
-    // The first connection is abandoned, and the proxy still delivers a part of it.
+    // Some of the 7 strings get a second entry. The client abandons its first connection, but the proxy still delivers
+    // some of the requests that were sent on it.
     let entries = lab.status(1).unwrap().last.index - before;
     assert!(entries <= 2 * 7, "{entries} entries");
 }

@@ -1,14 +1,15 @@
-//! Which processes a cluster trusts, with real nodes: two with one number, and two lost disks.
+//! Tests how real nodes handle peers that they cannot trust: a second process with the same node id, and nodes that
+//! have lost their disks. A node with a new disk is untrusted until it is *readmitted* with the `readmit` command.
 
 use std::fs;
 use std::process::Stdio;
 
 use crate::common::{Lab, TempDir, free_port, played};
 
-/// Nobody may hold an election while a test looks for one.
+/// These timers make unplanned elections unlikely. One test checks that the term and the leader do not change.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-/// A second process with the number of a node, its own directory and port: its hello names it.
+/// The second process has its own data directory and port, so its handshake contains a different disk id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
     let lab = Lab::start_with(3, &TIMERS);
@@ -27,13 +28,13 @@ fn leader_reports_two_processes_with_same_node_id() {
     (0..20).for_each(|number| _ = lab.append(&format!("string {number}")));
     let lines = lab.lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
-    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "both addresses: {}", lines[0]);
-    assert!(lines.len() <= 4, "said {} times\n{}", lines.len(), lab.story());
+    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
+    assert!(lines.len() <= 4, "the error was logged {} times\n{}", lines.len(), lab.story());
     assert_eq!(term_and_leader(), before, "{}", lab.story());
     lab.wait_for_trust();
 }
 
-/// Two of three disks are lost: no command can help, and the answer says what can.
+/// If two of three disks are lost, `readmit` fails. The error messages must advise restoring an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
     let mut lab = Lab::start_with(3, &TIMERS);
@@ -47,7 +48,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     }
     wiped.iter().for_each(|node| lab.start_node(*node));
     let help = "restore the old data directory of";
-    lab.wait_until("the fix is named for both", || {
+    lab.wait_until("the survivor logs help for both nodes", || {
         let errors = lab.lines_with(survivor, " ERROR ");
         let has_help = |event_text: String| errors.iter().any(|line| line.contains(help) && line.contains(&event_text));
         wiped.iter().all(|node| has_help(format!("node_{node} connected"))).then_some(())
@@ -61,7 +62,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     assert_eq!(stdout.matches(help).count(), 2, "{stdout}");
     let reply = lab.ask(survivor, &format!("readmit node_{}", wiped[0])).unwrap_or_default();
     assert!(reply.iter().any(|line| line.starts_with("error cannot-readmit ")), "{reply:?}");
-    // One of them gets its own back, and the other one is readmitted.
+    // Restore the old disk of one node, and readmit the other node.
     lab.kill(wiped[0]);
     let data_dir = lab.data_dir(wiped[0]);
     let restored = fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(data_dir.with_extension("kept"), &data_dir));

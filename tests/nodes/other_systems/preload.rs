@@ -1,5 +1,5 @@
-//! A library for `LD_PRELOAD` that imitates the system in `$IMITATE` on Linux. `other_systems.rs` compiles it with
-//! `rustc`, since Cargo.toml forbids unsafe code.
+//! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux. `$IMITATE` lists the behaviours,
+//! separated by commas. `other_systems.rs` compiles this file with `rustc`, because Cargo.toml forbids unsafe code.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::path::Path;
@@ -26,13 +26,14 @@ unsafe extern "C" {
     fn __errno_location() -> *mut i32;
 }
 
-/// Defines a C function. Its body can call the real one, whose name is given between the bars.
+/// Overrides a function of the C library. The body can call the original function by the name given between the bars.
 macro_rules! interpose {
     (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$real:ident| $body:block) => {
         #[unsafe(no_mangle)]
         pub unsafe extern "C" fn $name($($argument: $type),*) -> $result {
             // SAFETY: the signature is that of the C library, and the caller passes valid pointers.
             unsafe {
+                // The handle -1 is `RTLD_NEXT`.
                 let next = dlsym(-1, concat!(stringify!($name), "\0").as_ptr().cast());
                 let $real: unsafe extern "C" fn($($type),*) -> $result = std::mem::transmute(next);
                 $body
@@ -54,6 +55,7 @@ interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| 
     result
 });
 
+/// C's `struct pollfd`: the file descriptor, the requested events and the returned events.
 #[repr(C)]
 pub struct PollFd(i32, i16, i16);
 
@@ -72,15 +74,15 @@ interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |real| {
     real(fd, if imitates("windows") { SHUT_WR } else { how })
 });
 
-/// The sockets on which a blocking call has timed out.
+/// For each file descriptor, whether a blocking call on it has timed out.
 static TIMED_OUT: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
 
-/// Windows: a socket is unusable after a blocking call has timed out. Here, using it ends the process.
+/// Windows: a socket is unusable after a blocking call has timed out. Runs `call`, or aborts if `fd` is such a socket.
 fn checked_io(fd: i32, call: impl FnOnce() -> isize) -> isize {
     assert!(!TIMED_OUT[fd as usize].load(Relaxed), "a socket is used after a timeout");
     let result = call();
     let would_block = result < 0 && io::Error::last_os_error().raw_os_error() == Some(EAGAIN);
-    // SAFETY: it takes any number, and touches no memory.
+    // SAFETY: `F_GETFL` accepts any file descriptor, and accesses no memory.
     if would_block && unsafe { fcntl(fd, F_GETFL) } & O_NONBLOCK == 0 && imitates("windows") {
         TIMED_OUT[fd as usize].store(true, Relaxed);
     }
@@ -109,7 +111,8 @@ interpose!(fn flock(fd: i32, operation: i32) -> i32 = |real| {
     -1
 });
 
-// Windows: a directory cannot be opened as a file. This has its own name, because a node on Linux syncs directories.
+// Windows: a directory cannot be opened as a file. This is not part of "windows", because a node that is built for
+// Linux opens directories to sync them.
 interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
     if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
         return real(path, flags, mode);
@@ -127,7 +130,7 @@ interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |real| {
     result
 });
 
-// Windows: asking whether a pipe is a terminal blocks while another thread reads it.
+// Windows: `isatty` blocks on a pipe while another thread is reading from that pipe.
 interpose!(fn isatty(fd: i32) -> i32 = |real| {
     while fd == 0 && IS_READING_STDIN.load(Relaxed) && real(fd) == 0 && imitates("windows") {
         thread::sleep(Duration::from_millis(10));
@@ -135,12 +138,12 @@ interpose!(fn isatty(fd: i32) -> i32 = |real| {
     real(fd)
 });
 
-// A network in which every name has only an IPv6 address.
+// Imitates a network in which every host name has only an IPv6 address.
 interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, results: *mut u8) -> i32 = |real| {
     real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, results)
 });
 
-// macOS: socket options fail once the connection is reset. Here they always fail, so that no test depends on timing.
+// macOS: `setsockopt` fails after a connection reset. Here it always fails, so that no test depends on timing.
 interpose!(fn setsockopt(fd: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
     if name == SO_REUSEADDR || !imitates("macos") {
         return real(fd, level, name, value, length);

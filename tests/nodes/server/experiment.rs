@@ -1,7 +1,6 @@
-//! The experiment of the course's report, tasks 2 and 3, over HTTP with real processes: put, append, get, stop the
-//! leader, put on the new one, restart the old one, get from it, stop two, get without a majority, restart. Where this
-//! lab behaves otherwise than the report's PySyncObj, the test says why. `client/server/status_tests.rs` has the status
-//! fields.
+//! Runs tasks 2 and 3 of the course's key/value assignment over HTTP with real processes: writes and reads, a leader
+//! failure, and the loss of the majority. The course's lab report used PySyncObj, and comments note where this project
+//! behaves differently. `client/server/status_tests.rs` tests the status fields.
 
 use crate::common::web::json::Json;
 use crate::common::web::{Web, member, number};
@@ -13,7 +12,7 @@ struct Experiment {
     web: Web,
 }
 
-/// What all nodes that run agree on.
+/// The state on which all running nodes agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct StableState {
     leader: usize,
@@ -22,7 +21,8 @@ struct StableState {
 }
 
 impl Experiment {
-    /// Waits until the nodes that run have one leader, see who is gone, and have all entries.
+    /// Waits until the running nodes have the same leader, have detected all stopped nodes, and have applied all
+    /// entries.
     fn wait_until_stable(&self, description: &str) -> StableState {
         let running = self.lab.running();
         self.lab.wait_until(description, || {
@@ -44,10 +44,11 @@ impl Experiment {
         })
     }
 
-    /// A PUT or an APPEND is one entry more, on all nodes, in the same term.
+    /// Sends a PUT or an APPEND. Asserts that it adds one entry on all nodes without an election, and that the key then
+    /// has `expected_list`.
     fn write(&self, node: usize, kind: &str, value: &str, before: StableState, expected_list: &str) -> StableState {
         self.web.post(node, "/keys/a", &format!(r#"{{"type": "{kind}", "value": {value}}}"#)).expect(204);
-        let after = self.wait_until_stable("the write is everywhere");
+        let after = self.wait_until_stable("all nodes have the write");
         assert_eq!(after, StableState { commit: before.commit + 1, ..before });
         self.assert_list_on_all_nodes(expected_list);
         after
@@ -67,39 +68,40 @@ fn key_value_assignment_tasks_2_and_3() {
     let web = Web::start(&lab, &["--timeout", "20"]);
     let mut experiment = Experiment { lab, web };
 
-    // Tasks 2.1 to 2.3: one leader, the same for all; the log holds the no-op of its term. (The report's log_len fell
-    // back after the APPEND, because PySyncObj compacted.)
-    let initial = experiment.wait_until_stable("the first leader");
+    // Tasks 2.1 to 2.3: all nodes have the same leader, and the log contains its no-op. (In the report, `log_len`
+    // decreased after the APPEND, because PySyncObj compacted its log.)
+    let initial = experiment.wait_until_stable("the first leader is elected");
     let old_leader = initial.leader;
     let after_put = experiment.write(old_leader, "PUT", r#"["cat", "dog"]"#, initial, r#"["cat","dog"]"#);
     let after_append = experiment.write(old_leader, "APPEND", r#"["mouse"]"#, after_put, r#"["cat","dog","mouse"]"#);
-    // Task 2.4: a GET changes nothing at all.
+    // Task 2.4: a GET changes no state.
     experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect(200);
-    assert_eq!(experiment.wait_until_stable("as before"), after_append);
+    assert_eq!(experiment.wait_until_stable("the cluster is stable after the read"), after_append);
 
-    // Task 3.1: without its leader the cluster elects another in a newer term, which begins with a no-op.
+    // Task 3.1: the cluster elects a new leader in a newer term, which begins with a no-op.
     experiment.lab.kill(old_leader);
-    let after_failover = experiment.wait_until_stable("another leader");
+    let after_failover = experiment.wait_until_stable("a new leader is elected");
     let noops = after_failover.commit - after_append.commit;
     assert!(
         noops >= 1 && noops <= after_failover.term - initial.term,
-        "a no-op for each term that had a leader: {noops}"
+        "expected one no-op per new leader, got {noops}"
     );
-    // Task 3.2: a PUT on the new leader; the old one comes back as a follower and gets what it missed.
+    // Task 3.2: send a PUT to the new leader. The old leader restarts as a follower and catches up.
     let after_second_put = experiment.write(after_failover.leader, "PUT", r#"["bird"]"#, after_failover, r#"["bird"]"#);
     experiment.lab.start_node(old_leader);
-    // Task 3.3: neither the PUT nor the restart began an election.
+    // Task 3.3: neither the PUT nor the restart has caused an election.
     assert_eq!(experiment.wait_until_stable("the old leader has caught up"), after_second_put);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
-    // Task 3.4: first a follower stops. The leader and the other are a majority, so nothing changes.
+    // Task 3.4: stop a follower. The other two nodes are still a majority, so nothing changes.
     let [stopped, survivor] = experiment.lab.others(after_second_put.leader)[..] else { panic!() };
     experiment.lab.kill(stopped);
-    assert_eq!(experiment.wait_until_stable("two of three"), after_second_put);
-    // Then the leader stops: the last node has no quorum and no leader. (In the report it calls itself the leader. Here
-    // a leader without a majority steps down, and a pre-vote comes before the term is raised.)
+    assert_eq!(experiment.wait_until_stable("the two remaining nodes are stable"), after_second_put);
+    // Then stop the leader. The survivor has no quorum and no leader. (In the report, the last node still claims to be
+    // leader. Here, a leader without a majority steps down, and a failed pre-vote does not raise the term.)
     experiment.lab.kill(after_second_put.leader);
-    let survivor_status = experiment.lab.wait_until("it is alone, and would stand for election", || {
+    let survivor_status = experiment.lab.wait_until("the survivor is a pre-candidate", || {
+        // State 1 is a candidate or pre-candidate.
         Some(experiment.web.status(survivor)).filter(|status| number(status, "state") == 1)
     });
     assert_eq!(
@@ -111,7 +113,7 @@ fn key_value_assignment_tasks_2_and_3() {
         (after_second_put.term, after_second_put.commit)
     );
 
-    // Task 3.5: GET reads its own committed state; PUT and APPEND find no leader.
+    // Task 3.5: a GET reads the survivor's committed state. PUT and APPEND fail, because there is no leader.
     let short_timeout_web = Web::start(&experiment.lab, &["--timeout", "0.3"]);
     for kind in ["PUT", "APPEND"] {
         let response =
@@ -121,13 +123,13 @@ fn key_value_assignment_tasks_2_and_3() {
     short_timeout_web.get(survivor, "/keys/a?consistency=linearizable").expect(503);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
-    // Task 3.6: all come back, elect a leader in a newer term, and have the same entries.
+    // Task 3.6: after the restart, the nodes elect a leader in a newer term and have the same entries.
     experiment.lab.start_node(stopped);
     experiment.lab.start_node(after_second_put.leader);
-    let after_restart = experiment.wait_until_stable("all three are back");
+    let after_restart = experiment.wait_until_stable("all three nodes are running again");
     assert!(
         after_restart.term > after_second_put.term && after_restart.commit > after_second_put.commit,
-        "the no-op of the new leader: {after_restart:?}"
+        "expected a new term and its no-op: {after_restart:?}"
     );
     experiment.write(stopped, "APPEND", r#"["fish"]"#, after_restart, r#"["bird","fish"]"#);
 }

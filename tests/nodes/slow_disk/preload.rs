@@ -1,5 +1,5 @@
-//! A library for `LD_PRELOAD`: each `fdatasync` takes as many milliseconds longer as the file `$SLOW_SYNC` says.
-//! `slow_disk.rs` compiles it with `rustc`, since Cargo.toml forbids unsafe code.
+//! A library for `LD_PRELOAD` that delays each `fdatasync`. `$SLOW_SYNC` is the path of a file that contains the delay
+//! in milliseconds. `slow_disk.rs` compiles this file with `rustc`, because Cargo.toml forbids unsafe code.
 
 unsafe extern "C" {
     fn fsync(fd: i32) -> i32;
@@ -9,6 +9,6 @@ unsafe extern "C" {
 pub extern "C" fn fdatasync(fd: i32) -> i32 {
     let millis = std::env::var("SLOW_SYNC").map(|path| std::fs::read_to_string(path).unwrap_or_default());
     std::thread::sleep(std::time::Duration::from_millis(millis.unwrap_or_default().parse().unwrap_or(0)));
-    // SAFETY: it takes any number, and touches no memory.
+    // SAFETY: `fsync` accepts any file descriptor, and accesses no memory.
     unsafe { fsync(fd) }
 }
