@@ -124,8 +124,10 @@ fn logged_time_without_heartbeat_matches_timestamps() {
     let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
     assert!(timeout.to_string().ends_with(&expected), "{last_heartbeat}\n{timeout}");
+}
 
-    // Reads at a high rate do not fill the log output.
+#[test]
+fn frequent_reads_do_not_flood_log_output() {
     let lab = Lab::start_with(3, &PATIENT);
     let leader = lab.wait_for_leader();
     let mut client = lab.open(leader);

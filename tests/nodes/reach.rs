@@ -305,8 +305,13 @@ fn status_shows_row_for_dead_node() {
              node_1  leader  3     node_1  7@3   7       7        0    1 of 2\n{throughput}"
         ),
     );
-    let json = client(&addresses, &["status", "--json"]);
-    let json = text(&json.stdout);
+}
+
+#[test]
+fn status_json_includes_live_and_dead_nodes() {
+    let (node_1, node_2) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
+    let output = client(&[&node_1.address, &node_2.address, &nobody()], &["status", "--json"]);
+    let json = text(&output.stdout);
     for part in [
         r#"{"node":"node_1","up":true,"role":"leader","term":3,"leader":"node_1","last_index":7,"#,
         r#""commit_index":6,"last_applied":5,"leader_commit_index":7,"lag":2,"#,
@@ -428,13 +433,18 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
 }
 
 #[test]
-fn usage_error_points_to_help_and_omits_obsolete_options() {
+fn usage_error_points_to_help_of_its_command() {
     let error = |args: &[&str]| text(&client(&["127.0.0.1:1"], args).stderr).to_string();
     assert!(error(&["shout"]).ends_with("(see client help all)\n"));
     assert!(error(&["get"]).ends_with("(see client get --help)\n"));
-    let unknown = error(&["exam", "--job"]);
-    assert!(unknown.ends_with("(see client exam --help)\n") && unknown.contains("--only"), "{unknown}");
-    assert!(!unknown.contains("--jobs") && !unknown.contains("--real-time"), "{unknown}");
+}
+
+#[test]
+fn unknown_option_error_omits_obsolete_options() {
+    let output = client(&["127.0.0.1:1"], &["exam", "--job"]);
+    let stderr = text(&output.stderr);
+    assert!(stderr.ends_with("(see client exam --help)\n") && stderr.contains("--only"), "{stderr}");
+    assert!(!stderr.contains("--jobs") && !stderr.contains("--real-time"), "{stderr}");
 }
 
 /// The frozen node accepts a connection but never replies. The healthy node must receive its `heal` in the meantime.

@@ -285,13 +285,28 @@ fn web_validates_ports_and_flags_before_printing() {
         assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{stderr}");
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
-    // A replay needs only one port, so it succeeds although the third port is taken.
+}
+
+#[test]
+fn web_replay_needs_only_one_port() {
+    let lab = Lab::prepare(3, &[]);
+    let base = free_ports(3);
+    let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
     let output = command(&lab, base, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn web_rejects_base_port_that_is_too_high() {
+    let lab = Lab::prepare(3, &[]);
     let output = command(&lab, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
-    // The server exits when its standard input is closed.
+}
+
+#[test]
+fn web_exits_when_stdin_closes() {
+    let lab = Lab::prepare(3, &[]);
     let mut child = command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();

@@ -126,6 +126,10 @@ fn help_lists_each_flag_with_variable_and_default() {
             assert!(rest.is_some_and(|(_, rest)| rest.contains(default)), "{flag} in\n{help}");
         }
     }
+}
+
+#[test]
+fn version_flag_prints_version() {
     for args in [&["--version"][..], &["-V"]] {
         let output = run_node(args, &[]);
         let version = format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"));
