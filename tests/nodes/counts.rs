@@ -34,9 +34,9 @@ fn concurrent_appends_share_syncs_and_messages() {
 
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
-    let slow = crate::slow_disk::SlowLab::start();
-    slow.set_sync(20);
-    let (lab, leader) = (&slow.lab, slow.leader);
+    let cluster = crate::slow_disk::SlowLab::start();
+    cluster.set_sync(20);
+    let (lab, leader) = (&cluster.lab, cluster.leader);
     let before = statuses(lab);
 
     let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();

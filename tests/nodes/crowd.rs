@@ -18,7 +18,7 @@ use crate::lab_client::{SET_5, answer};
 /// The handshake with which a test poses as node 3.
 const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 /// Timers for tests that observe a single node.
-const SINGLE_NODE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
+const RELAXED_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
 
 fn send_request(connection: &mut Connection, line: &str) -> String {
     connection.send(line).and_then(|()| connection.line()).unwrap_or_else(|error| format!("{line}: {error}"))
@@ -27,7 +27,7 @@ fn send_request(connection: &mut Connection, line: &str) -> String {
 #[test]
 #[ignore = "needs prlimit"]
 fn unfinished_long_lines_use_bounded_memory() {
-    let mut lab = Lab::prepare(1, &SINGLE_NODE_TIMERS);
+    let mut lab = Lab::prepare(1, &RELAXED_TIMERS);
     start_with_file_limit(&mut lab, 1, "hard");
     lab.wait_for_leader();
     let before = proc_figure(&lab, 1, "VmRSS");
@@ -148,7 +148,7 @@ fn pending_xml_rpc_call_is_not_evicted() {
 /// `READERS=400 STRINGS=65000 cargo test --profile long --test nodes many_list_readers -- --ignored --nocapture`
 #[test]
 #[ignore = "long, needs prlimit"]
-fn many_list_readers_keep_leader_responsive_and_small() {
+fn leader_stays_responsive_with_many_list_readers() {
     let env_number = |name, default| std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default);
     let (readers, strings) = (env_number("READERS", 400), env_number("STRINGS", 63_000));
     require_open_files(readers);
@@ -257,7 +257,7 @@ fn node_reports_reaching_thread_limit() {
         }
         command
     };
-    let mut lab = Lab::prepare(3, &SINGLE_NODE_TIMERS);
+    let mut lab = Lab::prepare(3, &RELAXED_TIMERS);
     let (command, data_dir) = (lab.command(1), lab.data_dir(1));
     // Copy the binary, because that user may have no access to the build directory.
     let program = data_dir.with_file_name("node");
@@ -283,7 +283,7 @@ fn check_idle_connections(connections: usize) {
     lab.wait_for_leader();
     lab.append("before");
     require_open_files(connections);
-    let (memory, threads) = (proc_figure(&lab, 1, "VmRSS"), proc_figure(&lab, 1, "Threads"));
+    let (initial_kib, threads) = (proc_figure(&lab, 1, "VmRSS"), proc_figure(&lab, 1, "Threads"));
     let wait_for_threads = |count: usize| {
         lab.wait_until("each connection has a thread", || {
             let current = proc_figure(&lab, 1, "Threads");
@@ -302,9 +302,9 @@ fn check_idle_connections(connections: usize) {
             extra_threads = wait_for_threads(idle.len());
         }
     }
-    let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(memory);
+    let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(initial_kib);
     println!(
-        "{} idle connections: {extra_threads} more threads; {memory} KiB grew by {growth_kib} KiB ({:.1} KiB each)",
+        "{} idle connections: {extra_threads} more threads; {initial_kib} KiB grew by {growth_kib} KiB ({:.1} KiB each)",
         idle.len(),
         growth_kib as f64 / idle.len() as f64
     );
@@ -354,7 +354,7 @@ fn node_disconnects_client_that_never_reads() {
     for number in 0..12 {
         lab.append(&format!("{number} {}", "x".repeat(60_000)));
     }
-    let memory = proc_figure(&lab, leader, "VmRSS");
+    let initial_kib = proc_figure(&lab, leader, "VmRSS");
     let mut stalled_client = lab.open(leader);
     let mut watcher = lab.open(leader);
     assert!(watcher.send("watch").is_ok());
@@ -382,9 +382,9 @@ fn node_disconnects_client_that_never_reads() {
     }
     println!(
         "{requested} pages of 256 KiB requested but not read: resident memory grew by {} KiB",
-        peak_kib.saturating_sub(memory)
+        peak_kib.saturating_sub(initial_kib)
     );
-    assert!(peak_kib < memory + 64 * 1024, "{peak_kib} KiB resident, {memory} before");
+    assert!(peak_kib < initial_kib + 64 * 1024, "{peak_kib} KiB resident, {initial_kib} before");
     assert!(appends > 0);
     assert_eq!(lab.wait_for_equal_logs().len(), 13 + appends);
     lab.judge();

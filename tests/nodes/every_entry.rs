@@ -160,7 +160,7 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
 /// exceed `LOG_BUSY_THRESHOLD`, and clients would get a `busy` error.
 #[test]
 #[ignore = "long"]
-fn entries_share_lines_only_while_stdout_lags() -> io::Result<()> {
+fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     const STRINGS: usize = 100_000;
     let mut lab = Lab::prepare(1, &NO_SNAPSHOTS);
     let (reader, writer) = io::pipe()?;
@@ -251,7 +251,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
         lab.wait_until("the file contains the expected lines", || fs::read_to_string(&file).ok().filter(has_text))
     };
     // Wait until every watcher is connected to all nodes.
-    for node_prefix in (1..=3).map(|node_prefix| format!(" node_{node_prefix} t")) {
+    for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
         wait_for_file_text(&node_prefix, 1);
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
         while !stream.line()?.contains(&node_prefix) {}

@@ -96,8 +96,8 @@ fn xml_rpc_calls_return_true_only_on_leader() {
     assert!(connection.send_bytes(as_http_1_0(SET_5).as_bytes()).is_ok());
     assert_eq!(answer(&mut connection), "200 1");
     assert_eq!(connection.line().ok().as_deref(), Some(""), "the node must close an HTTP/1.0 connection");
-    let special = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
-    assert_eq!(logged_strings(&lab), [r#""SET 5""#, special, r#""SET 5""#]);
+    let special_string = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
+    assert_eq!(logged_strings(&lab), [r#""SET 5""#, special_string, r#""SET 5""#]);
     lab.judge();
 }
 
@@ -117,10 +117,10 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     let lab = Lab::start_with(1, &CALM);
     lab.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
-    let long = |bytes: usize| append_call_xml(&"x".repeat(bytes));
+    let long_call = |bytes: usize| append_call_xml(&"x".repeat(bytes));
     // A value at the maximum depth must fit on the small stack of a connection thread.
     let (open, close) = ("<struct><member><name/><value>", "</value></member></struct>");
-    let nested = |depth: usize| append_call_xml(&(open.repeat(depth) + &close.repeat(depth)));
+    let nested_call = |depth: usize| append_call_xml(&(open.repeat(depth) + &close.repeat(depth)));
     for (request, expected) in [
         (
             http_post(xml_headers, &call_xml("heartbeat", "<param><value><int>5</int></value></param>")),
@@ -132,12 +132,12 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
             "200 fault: is_leader takes no parameters",
         ),
         (http_post(xml_headers, &append_call_xml("<i4>5</i4>")), "200 fault: leader_receive_log takes one string"),
-        (http_post(xml_headers, &nested(16)), "200 fault: leader_receive_log takes one string"),
-        (http_post(xml_headers, &nested(17)), "200 fault: expected at most 16 nested arrays and structs"),
+        (http_post(xml_headers, &nested_call(16)), "200 fault: leader_receive_log takes one string"),
+        (http_post(xml_headers, &nested_call(17)), "200 fault: expected at most 16 nested arrays and structs"),
         (http_post(xml_headers, append_call_xml("cut").trim_end_matches("</methodCall>")), "200 fault: "),
         (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
-        (http_post(xml_headers, &long(65_537)), "200 fault: expected a string of at most 65536 bytes"),
-        (http_post(xml_headers, &long(1024 * 1024)), "413 "),
+        (http_post(xml_headers, &long_call(65_537)), "200 fault: expected a string of at most 65536 bytes"),
+        (http_post(xml_headers, &long_call(1024 * 1024)), "413 "),
         // A browser can send these for another site: cross-origin requests, with or without a preflight, and DNS
         // rebinding.
         (
@@ -164,7 +164,7 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     assert_eq!(truncated.line().ok().as_deref(), Some(""), "a truncated call must get no response");
     assert!(logged_strings(&lab).is_empty());
     lab.wait_for_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
-    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long(65_536))), "200 1");
+    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long_call(65_536))), "200 1");
     // The longest allowed string must be accepted even if every character is escaped.
     assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
     assert_eq!(logged_strings(&lab).len(), 2);

@@ -36,7 +36,7 @@ fn wait_until_not_ready(lab: &Lab, node: usize, reason: &str) {
 fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     let (mut lab, log) = start_with_data(settings);
     kill_all(&mut lab);
-    let old_events = lab.events(2).len();
+    let old_event_count = lab.events(2).len();
     lab.start_node(2);
     let before = lab.wait_until("the node reports its status", || lab.status(2));
     let output = client(&lab, &["log", "--stale"]);
@@ -55,7 +55,7 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     );
     assert_eq!(after.snapshot, before.snapshot);
     assert!(
-        !lab.events(2)[old_events..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
+        !lab.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
         "{}",
         lab.story()
     );
@@ -156,8 +156,10 @@ fn stale_read_skips_untrusted_node() {
     let assert_node_1_is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
         // Wait for the connections first. A new connection clears the peer's earlier rejection until the peer rejects
         // the next message.
-        let connected = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("node_1 is connected to all running peers", || connected().filter(|count| *count == peers_up));
+        let connected_peers = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
+        lab.wait_until("node_1 is connected to all running peers", || {
+            connected_peers().filter(|count| *count == peers_up)
+        });
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
         played::done(&client(lab, &["log", "--stale"]), log);
     };

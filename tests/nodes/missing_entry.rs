@@ -93,17 +93,20 @@ fn check_committed_entry_survives(lab: &mut Lab, damaged: usize, lagging: &[usiz
     let entry = saved_entry(lab, damaged);
     damage(lab, damaged, kind);
 
-    let pre_votes = |lab: &Lab| {
+    let count_pre_votes = |lab: &Lab| {
         let lines = lab.lines_with(lagging[0], &format!(" to node_{damaged}"));
         lines.iter().filter(|line| line.contains("pre-vote")).count()
     };
-    let (leaders, old_events, old_pre_votes) = (lab.leaders(), lab.events(damaged).len(), pre_votes(lab));
+    let (leaders, old_event_count, old_pre_vote_count) =
+        (lab.leaders(), lab.events(damaged).len(), count_pre_votes(lab));
     [&[damaged], lagging].concat().into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_lines(damaged, &format!(", but {entry} is committed"), 3);
-    lab.wait_until("the damaged node requests a pre-vote", || (pre_votes(lab) > old_pre_votes).then_some(()));
+    lab.wait_until("the damaged node requests a pre-vote", || {
+        (count_pre_votes(lab) > old_pre_vote_count).then_some(())
+    });
     assert_eq!(lab.leaders(), leaders, "{}", lab.story());
     let mut errors = Vec::new();
-    for event in lab.events(damaged).split_off(old_events) {
+    for event in lab.events(damaged).split_off(old_event_count) {
         match event.fact {
             Fact::State { .. } => lab.fail(&format!("the damaged node changed its role: {event}")),
             Fact::Error { text } => errors.push(text),

@@ -185,8 +185,8 @@ fn windows_socket_is_never_used_after_timeout() {
     windows.run(&lab, &["heal"]);
 
     // The node's writes block, because the replies exceed the socket buffer and the client starts reading late.
-    let long = "x".repeat(60_000);
-    lab.append(&long);
+    let long_string = "x".repeat(60_000);
+    lab.append(&long_string);
     let mut connection = lab.open(lab.wait_for_leader());
     connection.send(&"log\n".repeat(200)).unwrap();
     thread::sleep(Duration::from_millis(1500));
@@ -194,7 +194,7 @@ fn windows_socket_is_never_used_after_timeout() {
     while replies < 200 {
         let line = connection.line().unwrap();
         assert!(!line.is_empty(), "closed after {replies} replies\n{}", lab.story());
-        replies += usize::from(line.contains(&long));
+        replies += usize::from(line.contains(&long_string));
     }
 }
 

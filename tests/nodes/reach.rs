@@ -372,17 +372,17 @@ fn watch_prints_log_lines_and_reports_lost_node() {
 #[test]
 fn usage_error_prints_one_line_and_exits_with_2() {
     #[cfg(unix)] // a command line on Windows has at most 32,767 characters
-    let long = "x".repeat(65_537);
+    let long_string = "x".repeat(65_537);
     for (arguments, parts) in [
         (&["append"][..], &["append expects TEXT"][..]),
         #[cfg(unix)]
-        (&["append", &long], &["append: the text has 65537 bytes, at most 65536"]),
+        (&["append", &long_string], &["append: the text has 65537 bytes, at most 65536"]),
         (&["log", "--node", "4"], &["--node: expected a number from 1 to 1, got \"4\""]),
         (&["append", "--key", "", "x"], &["append-to: a key must have 1 to 256 bytes, got 0"]),
         (&["put"], &["put expects KEY VALUE…"]),
         (&["put", "log", "x"], &["put: the key \"log\" is append-only"]),
         #[cfg(unix)]
-        (&["put", "a", &long], &["put: key and strings have 65538 bytes together, at most 65536"]),
+        (&["put", "a", &long_string], &["put: key and strings have 65538 bytes together, at most 65536"]),
         (&["get"], &["get expects one KEY, got 0 arguments"]),
         (&["get", "a", "b"], &["get expects one KEY, got 2 arguments"]),
         (&["get", ""], &["KEY must have 1 to 256 bytes, got 0"]),

@@ -136,10 +136,10 @@ fn shorten_padding(dir: &Path) {
 #[test]
 fn data_of_every_release_opens_without_loss() {
     if let Ok(version) = std::env::var("ADD_RELEASED") {
-        let fixture = releases_dir().join(version);
-        create_fixture(&fixture.join("plain"), &[], false);
-        create_fixture(&fixture.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
-        create_fixture(&fixture.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
+        let release_dir = releases_dir().join(version);
+        create_fixture(&release_dir.join("plain"), &[], false);
+        create_fixture(&release_dir.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
+        create_fixture(&release_dir.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
     }
     let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|version| subdirs(version)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");

@@ -46,7 +46,7 @@ fn assignment_requests_work_with_curl() {
         assert!(syncing.strip_suffix("}\n200").is_some_and(|seconds| seconds.parse::<f64>().is_ok()), "{status}");
     }
     // Send a large body in chunks, and then with `Expect: 100-continue`.
-    let long = format!("{{\"type\": \"PUT\", \"value\": [\"{}\"]}}", "x".repeat(60_000));
+    let long_body = format!("{{\"type\": \"PUT\", \"value\": [\"{}\"]}}", "x".repeat(60_000));
     for extra_headers in [&["-H", "Transfer-Encoding: chunked"][..], &["-H", "Expect: 100-continue"]] {
         let url = web.url(1, "/keys/long");
         let arguments = [&["-H", content_type, "--data-binary", "@-", &url], extra_headers].concat();
@@ -57,7 +57,7 @@ fn assignment_requests_work_with_curl() {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        child.stdin.take().unwrap().write_all(long.as_bytes()).unwrap();
+        child.stdin.take().unwrap().write_all(long_body.as_bytes()).unwrap();
         assert_eq!(child.wait_with_output().unwrap().stdout, b"204");
     }
     let head = curl(&["--head", &web.url(2, "/keys/a1?consistency=linearizable")]);

@@ -27,7 +27,7 @@ fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
 
 #[test]
 fn invalid_setting_error_shows_name_value_and_range() {
-    let long = "x".repeat(5000);
+    let long_string = "x".repeat(5000);
     // Each case has a flag, its variable, an invalid value, and the expected description of the valid values.
     for (flag, variable, value, allowed) in [
         ("--id", "NODE_ID", "0", "a number from 1 to 3"),
@@ -42,7 +42,7 @@ fn invalid_setting_error_shows_name_value_and_range() {
         ("--peers", "PEERS", "1=a:0", "a port from 1 to 65535"),
         ("--listen", "LISTEN", "1234", "host:port"),
         ("--listen", "LISTEN", "0.0.0.0:65536", "a port from 1 to 65535"),
-        ("--data-dir", "DATA_DIR", &long, "at most 4096 bytes"),
+        ("--data-dir", "DATA_DIR", &long_string, "at most 4096 bytes"),
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6000", "LOW-HIGH in milliseconds"),
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "10000-6000", "LOW < HIGH"),
         ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6-10 s", "LOW-HIGH in milliseconds"),
@@ -55,7 +55,7 @@ fn invalid_setting_error_shows_name_value_and_range() {
         ("--color", "COLOR", "red", "auto, always or never"),
     ] {
         let id: &[&str] = if flag == "--id" { &[] } else { &["1"] };
-        let value_part = value.split('=').next_back().map_or("", |value_part| &value_part[..value_part.len().min(20)]);
+        let value_part = value.split('=').next_back().map_or("", |tail| &tail[..tail.len().min(20)]);
         let flag_error = usage_error(&[id, &[&format!("{flag}={value}")]].concat(), &[]);
         assert!([flag, value_part, allowed].iter().all(|part| flag_error.contains(part)), "{flag_error}");
         let variable_error = usage_error(id, &[(variable, value)]);

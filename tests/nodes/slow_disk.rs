@@ -88,55 +88,55 @@ impl SlowLab {
 #[test]
 #[ignore = "long"]
 fn slow_syncs_cause_no_duplicate_entries() {
-    let slow = SlowLab::start();
-    slow.set_sync(3300);
-    slow.assert_serves_concurrent_requests();
-    slow.set_sync(0);
-    slow.lab.wait_for_equal_logs();
+    let cluster = SlowLab::start();
+    cluster.set_sync(3300);
+    cluster.assert_serves_concurrent_requests();
+    cluster.set_sync(0);
+    cluster.lab.wait_for_equal_logs();
     for node in 1..=3 {
-        slow.lab.wait_for_lines(node, "DISK       slow disk: write and sync took ", 1);
-        assert_eq!(slow.lab.lines_with(node, " DISK ").len(), 1, "expected at most one warning per minute");
+        cluster.lab.wait_for_lines(node, "DISK       slow disk: write and sync took ", 1);
+        assert_eq!(cluster.lab.lines_with(node, " DISK ").len(), 1, "expected at most one warning per minute");
     }
 }
 
 #[test]
 #[ignore = "long"]
 fn slow_peer_links_cause_no_duplicate_entries() {
-    let slow = SlowLab::start();
-    for follower in slow.lab.others(slow.leader) {
-        assert_eq!(slow.lab.fault(slow.leader, &format!("delay {follower} 3200ms")).unwrap(), "ok fault");
+    let cluster = SlowLab::start();
+    for follower in cluster.lab.others(cluster.leader) {
+        assert_eq!(cluster.lab.fault(cluster.leader, &format!("delay {follower} 3200ms")).unwrap(), "ok fault");
     }
-    slow.assert_serves_concurrent_requests();
+    cluster.assert_serves_concurrent_requests();
 }
 
 #[test]
 fn long_sync_is_reported_as_slow_disk_not_as_down() {
-    let slow = SlowLab::start();
-    slow.set_sync(100_000);
-    let output = slow.client(&["--timeout", "4", "append", "x"]);
+    let cluster = SlowLab::start();
+    cluster.set_sync(100_000);
+    let output = cluster.client(&["--timeout", "4", "append", "x"]);
     let stderr = text(&output.stderr);
     let leader_line = format!(
         "node_{0} at {1}: is the leader, but has not confirmed the request; slow disk: ",
-        slow.leader,
-        slow.lab.address(slow.leader)
+        cluster.leader,
+        cluster.lab.address(cluster.leader)
     );
     let parts = ["(it may still be committed)", &leader_line, "help: the disk of node_"];
     gave_up(&output, &parts);
     assert!(!stderr.contains("majority"), "{stderr}");
 
-    let status = slow.client(&["status", "--json"]);
+    let status = cluster.client(&["status", "--json"]);
     let count = |part| text(&status.stdout).matches(part).count();
     assert_eq!((count("\"up\":true"), count("\"faults\":[]")), (3, 3), "{status:?}");
-    assert_eq!(text(&slow.client(&["status"]).stdout).matches(": slow disk: a sync started ").count(), 3);
+    assert_eq!(text(&cluster.client(&["status"]).stdout).matches(": slow disk: a sync started ").count(), 3);
     let json = text(&status.stdout);
     assert_eq!((count("\"syncing_seconds\":"), count("\"syncing_seconds\":0.")), (3, 0), "{json}");
     assert!(json.split("\"faults\"").take(3).all(|node| node.rsplit(',').nth(1).unwrap().contains("syncing_seconds")));
-    let http_status = Web::start(&slow.lab, &[]).status(slow.leader).to_string();
+    let http_status = Web::start(&cluster.lab, &[]).status(cluster.leader).to_string();
     assert!(
         http_status.contains("\"has_quorum\":false") && !http_status.contains("\"syncing_seconds\":0."),
         "{http_status}"
     );
-    assert!(slow.lab.ask(slow.leader, "session").unwrap()[0].starts_with("session "));
+    assert!(cluster.lab.ask(cluster.leader, "session").unwrap()[0].starts_with("session "));
 }
 
 /// The socket buffers fill up before the client has sent its window of 64 requests.
