@@ -104,8 +104,7 @@ fn leader_and_follower_reject_bad_lines() {
                 assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
             }
         }
-        // The node must ignore an unterminated message from a peer, because it may be cut short: 99 could be the start
-        // of 991.
+        // A peer's unterminated message must be ignored, because it may be truncated: 99 could be the start of 991.
         for input in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
         {
             assert_eq!(send_bad_input(&lab, node, connect_as_peer(&lab, node), input.as_bytes(), true), [""; 0]);

@@ -55,9 +55,10 @@ fn writes_survive_random_faults_exactly_once() {
     lab.judge();
 }
 
-/// Kills nodes, wipes their disks and readmits them, and starts them on a data directory of another cluster. A disk is
-/// wiped only while all nodes are up and trusted, as `client/docs/data.md` requires. The log output is not checked for
-/// violations, because some of its lines describe the other cluster's log.
+/// Kills nodes, wipes their disks, and starts them on a data directory of another cluster. A wiped node rejoins the
+/// cluster with the `readmit` command. A disk is wiped only while all nodes are up and trusted, as
+/// `client/docs/data.md` requires. The log output is not checked for violations, because some of its lines describe the
+/// other cluster's log.
 #[test]
 #[ignore = "long"]
 fn writes_survive_disk_replacement_exactly_once() {
@@ -272,7 +273,7 @@ fn heal_all(lab: &mut Lab) {
 fn kill_and_restart_nodes(lab: &mut Lab, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
     (1..=3).for_each(|node| reap_if_exited(lab, node));
-    // The array weights the number of kills.
+    // Kill one node with a probability of 70%, two with 20%, and all three with 10%.
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][rng.below(10) as usize] {
         let running = lab.running();
         if !running.is_empty() {

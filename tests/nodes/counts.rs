@@ -1,5 +1,5 @@
-//! Checks the resource usage of real nodes: disk syncs, messages, bytes sent and written, and memory. The tests count
-//! instead of measuring time. To print the numbers, run:
+//! Checks the resource usage of real nodes: disk syncs, messages, bytes sent and written, and memory. The tests use
+//! counters, not timings. To print the numbers, run:
 //! `cargo test --test nodes resource_usage -- --include-ignored --nocapture`.
 
 use std::thread;
@@ -144,8 +144,7 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
         let lines: String = (round * BATCH..(round + 1) * BATCH).map(put).collect();
         assert!(connection.send(&lines).is_ok());
         (0..BATCH).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
-        // Unread log lines use memory in the node, so wait for them. A heartbeat is the last line only when the node is
-        // idle.
+        // Pending log output uses memory, so wait until the node is idle. Only then is its last line a heartbeat.
         for node in (1..=3).filter(|_| round % 20 == 0) {
             lab.wait_until("the node has printed all pending lines", || {
                 lab.last_line(node).contains(" HEARTBEAT ").then_some(())

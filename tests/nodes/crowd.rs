@@ -17,7 +17,7 @@ use crate::lab_client::{SET_5, answer};
 
 /// The handshake with which a test poses as node 3.
 const HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
-/// Timers for tests that observe a single node.
+/// The election timeout leaves some margin for a busy machine.
 const RELAXED_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
 
 fn send_request(connection: &mut Connection, line: &str) -> String {
@@ -37,7 +37,7 @@ fn unfinished_long_lines_use_bounded_memory() {
     let mut connections = Vec::new();
     for _ in 0..count {
         let mut connection = lab.open(1);
-        // The write may time out, because the node stops reading when its memory for long lines is used up.
+        // The write may fail, because the node rejects the line once its memory for long lines is used up.
         let _ = connection.stream.set_write_timeout(Some(Duration::from_millis(50)));
         let _ = connection.send_bytes(partial_line.as_bytes());
         connections.push(connection);
@@ -304,7 +304,8 @@ fn check_idle_connections(connections: usize) {
     }
     let growth_kib = proc_figure(&lab, 1, "VmRSS").saturating_sub(initial_kib);
     println!(
-        "{} idle connections: {extra_threads} more threads; {initial_kib} KiB grew by {growth_kib} KiB ({:.1} KiB each)",
+        "{} idle connections: {extra_threads} more threads; \
+         resident memory grew from {initial_kib} KiB by {growth_kib} KiB ({:.1} KiB each)",
         idle.len(),
         growth_kib as f64 / idle.len() as f64
     );
@@ -319,8 +320,8 @@ fn check_idle_connections(connections: usize) {
     // Closing the connections must end their threads.
     drop(idle);
     let (closed_at, mut remaining) = (Instant::now(), extra_threads);
-    // The C library frees thread stacks one at a time, which is slow on a busy machine. The timeout therefore applies
-    // to each 100 threads, not to all of them.
+    // The C library frees thread stacks one at a time, which is slow on a busy machine. The timeout therefore restarts
+    // whenever another 100 threads have exited.
     while remaining > 8 {
         let target = remaining.saturating_sub(100).max(8);
         let reached_target =
@@ -356,6 +357,7 @@ fn node_disconnects_client_that_never_reads() {
     }
     let initial_kib = proc_figure(&lab, leader, "VmRSS");
     let mut stalled_client = lab.open(leader);
+    // This client subscribes to the log output, and never reads either.
     let mut watcher = lab.open(leader);
     assert!(watcher.send("watch").is_ok());
     let requests = "log\n".repeat(64);

@@ -152,6 +152,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
     lab.append("SET 5");
     let before = lab.wait_for_equal_logs();
     let (free_address, busy_address) = (format!("127.0.0.1:{}", free_port()), lab.address(2).to_string());
+    // There are no nodes 8 and 9, so their directory paths are unused.
     #[cfg(target_os = "linux")] // /dev/null fails to sync
     let dev_null_dir = {
         let dir = lab.data_dir(8);
@@ -276,7 +277,7 @@ fn failed_snapshot_is_retried_only_after_log_grows() {
     // large as the first, and does not fit.
     let (mut lab, strings) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
     let number = |prefix| newest_file(&lab, 1, prefix).map(|(number, _)| number);
-    assert_eq!(number("wal."), Some(4), "expected three log rotations: {}", lab.story());
+    assert_eq!(number("wal."), Some(4), "expected one good and two failed snapshots: {}", lab.story());
     assert_eq!(number("snapshot."), Some(2));
     assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.story());
     assert!(!lab.data_dir(1).join("snapshot.4.tmp").exists());

@@ -209,8 +209,8 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     lab.start_election(1);
     assert_eq!(lab.wait_for_leader(), 1);
     flood(&lab, 0..65_000);
-    // The lines for entries are merged by now, so fill the output queue with faults. Each logs a line and needs no
-    // sync.
+    // The node now merges the lines for entries, so fill its output queue with fault commands instead. Each logs one
+    // line and needs no sync.
     while !lab.ask(1, "session\n")?[0].starts_with("error busy ") {
         assert_eq!(lab.ask(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
     }
@@ -324,8 +324,7 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     Ok(())
 }
 
-/// Counts the lines that contain a string from [`flood`]. Stops once all three nodes have appended and committed "the
-/// end".
+/// Counts the lines that contain a string from [`flood`], until all nodes have appended and committed "the end".
 fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
     let (mut items, mut end_lines) = (0, 0);
     while end_lines < 6 {

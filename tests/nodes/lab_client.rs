@@ -11,19 +11,22 @@ use crate::common::installed::{PYTHON, require};
 use crate::common::{CALM, Connection, Lab};
 
 /// This constant and the next two are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
-const IS_LEADER_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
-                         User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
-                         <?xml version='1.0'?>\n<methodCall>\n<methodName>is_leader</methodName>\n<params>\n</params>\n\
-                         </methodCall>\n";
-pub const SET_5: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
-                     User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 167\r\n\r\n\
-                     <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
-                     <value><string>SET 5</string></value>\n</param>\n</params>\n</methodCall>\n";
-const SPECIAL_CHARS_CALL: &str = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
-                   User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 198\r\n\r\n\
-                   <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
-                   <value><string>a &lt; b &amp; \"c\"\r\n\t\u{e9}\u{1f42d} ]]&gt; \u{1}</string></value>\n</param>\n</params>\n\
-                   </methodCall>\n";
+const IS_LEADER_CALL: &str = "\
+    POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
+    User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
+    <?xml version='1.0'?>\n<methodCall>\n<methodName>is_leader</methodName>\n<params>\n</params>\n\
+    </methodCall>\n";
+pub const SET_5: &str = "\
+    POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
+    User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 167\r\n\r\n\
+    <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
+    <value><string>SET 5</string></value>\n</param>\n</params>\n</methodCall>\n";
+const SPECIAL_CHARS_CALL: &str = "\
+    POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
+    User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 198\r\n\r\n\
+    <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
+    <value><string>a &lt; b &amp; \"c\"\r\n\t\u{e9}\u{1f42d} ]]&gt; \u{1}</string></value>\n</param>\n</params>\n\
+    </methodCall>\n";
 
 /// Reads an HTTP response, and returns its status code followed by the boolean result, the fault message or the raw
 /// body. For example, "200 1" is a call that returned true.

@@ -119,8 +119,8 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
     kill_all(&mut lab);
     let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
     let commit_unknown = "it does not know yet which entries are committed";
-    // The last case keeps the file from the previous start. It checks that the node did not then save the snapshot's
-    // last entry as its last committed entry.
+    // The last case keeps the file from the previous start. That start must not have overwritten the file with the
+    // snapshot's last entry id, which would make the node ready.
     for (content, reason) in [
         (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
         (Some("junk"), commit_unknown),
@@ -148,14 +148,14 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
     web.get(1, "/keys/a").expect(200);
 }
 
-/// The node first runs on a new disk. After it is readmitted with that disk, it runs on its old disk, which is no
-/// longer trusted.
+/// The node first runs on a new disk, which is untrusted until the `readmit` command registers it. The node then
+/// returns to its old disk, which is no longer trusted.
 #[test]
 fn stale_read_skips_untrusted_node() {
     let (mut lab, log) = start_with_data(&[]);
     let assert_node_1_is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
-        // Wait for the connections first. A new connection clears the peer's earlier rejection until the peer rejects
-        // the next message.
+        // Wait for the connections first. The node forgets a peer's rejection when it connects to that peer, and is
+        // rejected again with its next message.
         let connected_peers = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
         lab.wait_until("node_1 is connected to all running peers", || {
             connected_peers().filter(|count| *count == peers_up)

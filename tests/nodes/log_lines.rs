@@ -77,8 +77,7 @@ fn voter_logs_remaining_time_of_its_election_timer() {
         let remaining = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
         let remaining: f64 =
             remaining.and_then(|remaining| remaining.strip_suffix(" s left")?.parse().ok()).expect(&text);
-        // The timer starts shortly after the START line, once the disk has synced. Timestamps wrap around after 86,400
-        // s.
+        // The timer starts shortly after the START line, once the disk has synced. Timestamps wrap at midnight.
         let waited = (term_event.at + Duration::from_secs(86_400) - start_event.at).as_secs_f64() % 86_400.0;
         assert!(remaining <= 60.002 && remaining + waited >= 59.99, "{text} after {waited} s");
     }
@@ -120,7 +119,7 @@ fn logged_time_without_heartbeat_matches_timestamps() {
     });
     let [before @ .., timeout] = &events[..] else { panic!() };
     let last_heartbeat = before.iter().rfind(|event| event.fact.is_heartbeat()).unwrap();
-    // Timestamps wrap around after 86,400 s.
+    // Timestamps wrap at midnight.
     let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
     assert!(timeout.to_string().ends_with(&expected), "{last_heartbeat}\n{timeout}");

@@ -114,8 +114,8 @@ fn expired_resumed_session_appends_no_duplicates() {
 #[test]
 fn append_survives_session_eviction_but_not_data_loss() {
     for arguments in [&["append", "-"][..], &["append", "-", "--key", "a"]] {
-        // A new cluster rejects the original session because of a gap in its sequence numbers. It rejects a session
-        // that was opened after the eviction as expired.
+        // The last two cases restart with an empty cluster, which rejects the session for different reasons. The
+        // original session has a gap in its sequence numbers. A session opened after the eviction counts as expired.
         for (has_backup, is_evicted) in [(true, false), (false, false), (false, true)] {
             let mut lab = Lab::start(1);
             let mut append = BackgroundClient::start(&lab, arguments);

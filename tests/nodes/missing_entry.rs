@@ -1,5 +1,6 @@
-//! Tests real nodes that have lost a committed entry. A node saves the id of its last committed entry in the file
-//! `committed`. If its log lacks that entry at startup, the node waits for it, and does not become a candidate.
+//! Tests real nodes that have lost a committed entry, usually one with the string "precious". A node saves the id of
+//! its last committed entry in the file `committed`. If its log lacks that entry at startup, the node waits for the
+//! entry, and does not become a candidate.
 
 use std::fs;
 
@@ -76,7 +77,8 @@ fn status_suggests_starting_node_that_has_entry() {
         damage(&lab, node, Damage::RemovedLastLine);
         lab.start_node(node);
     }
-    let expected = "Cannot commit: no node can get a majority, because node_1 and node_2 are missing a committed entry. \
+    let expected = "Cannot commit: no node can get a majority, \
+                    because node_1 and node_2 are missing a committed entry. \
                     Unless you have just restored a backup, type `start 3`";
     let status = || played::client(&[&lab.peers()], &["status"]).stdout;
     lab.wait_until(expected, || played::text(&status()).contains(expected).then_some(()));

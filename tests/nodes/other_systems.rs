@@ -227,6 +227,7 @@ fn macos_failed_socket_option_does_not_lose_reply() {
 #[ignore = "needs python3"]
 fn escape_codes_require_term_or_wt_session() {
     for (variable, has_codes) in [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)] {
+        // `A=1` is a dummy, because `export` without an argument would print the environment.
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
         let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];

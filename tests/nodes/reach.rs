@@ -266,7 +266,8 @@ fn log_with_node_flag_reads_that_nodes_local_copy() {
     });
     let output = client(&[&nobody(), &node.address], &["log", "--node", "2", "--from", "3"]);
     done(&output, "3@1 \"b\"\n");
-    let expected_stderr = "-- node_2's local copy (follower of node_1, term 3): applied through 3, heard from its leader 0.3 s ago\n\
+    let expected_stderr = "-- node_2's local copy (follower of node_1, term 3): \
+         applied through 3, heard from its leader 0.3 s ago\n\
          -- it is at least 4 entries behind: index 7 is committed\n";
     assert_eq!(text(&output.stderr), expected_stderr);
     let dead_node_output = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);

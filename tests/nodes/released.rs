@@ -81,7 +81,7 @@ fn check_fixture_opens(fixture: &Path) {
 }
 
 /// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. With `lose_disk`, one node
-/// first loses its disk and is readmitted with a new one.
+/// first loses its disk, and rejoins the cluster with the `readmit` command.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     let mut lab = Lab::start_with(3, settings);
     let session = lab.ask(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());

@@ -139,8 +139,8 @@ interpose!(fn isatty(fd: i32) -> i32 = |real| {
 });
 
 // Imitates a network in which every host name has only an IPv6 address.
-interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, results: *mut u8) -> i32 = |real| {
-    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, results)
+interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, out: *mut u8) -> i32 = |real| {
+    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
 });
 
 // macOS: `setsockopt` fails after a connection reset. Here it always fails, so that no test depends on timing.

@@ -1,6 +1,6 @@
 //! Runs tasks 2 and 3 of the course's key/value assignment over HTTP with real processes: writes and reads, a leader
-//! failure, and the loss of the majority. The course's lab report used PySyncObj, and comments note where this project
-//! behaves differently. `client/server/status_tests.rs` tests the status fields.
+//! failure, and the loss of the majority. Comments note where the results differ from the course's report, which used
+//! the PySyncObj library. `client/server/status_tests.rs` tests the status fields.
 
 use crate::common::web::json::Json;
 use crate::common::web::{Web, member, number};
