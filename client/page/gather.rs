@@ -21,17 +21,17 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     watch(options.cluster.members(), true, &sender)?;
-    let (tape, nodes) = (tape.clone(), options.cluster.size() as usize);
-    start_thread("gather", move || merge(&receiver, nodes, &tape)).map(drop)
+    let (tape, node_count) = (tape.clone(), options.cluster.size() as usize);
+    start_thread("gather", move || merge(&receiver, node_count, &tape)).map(drop)
 }
 
-fn merge(receiver: &Receiver<FeedItem<String>>, nodes: usize, tape: &Tape) {
+fn merge(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) {
     let mut batch = Vec::new();
-    let (mut reported, started) = (0, Instant::now());
-    while reported < nodes {
-        match receiver.recv_timeout(BACKLOG_TIMEOUT.saturating_sub(started.elapsed())) {
+    let (mut nodes_reported, started_at) = (0, Instant::now());
+    while nodes_reported < node_count {
+        match receiver.recv_timeout(BACKLOG_TIMEOUT.saturating_sub(started_at.elapsed())) {
             Ok(item) => {
-                reported += usize::from(!matches!(item, FeedItem::Line(..)));
+                nodes_reported += usize::from(!matches!(item, FeedItem::Line(..)));
                 batch.push(item);
             }
             Err(RecvTimeoutError::Timeout) => break,
@@ -47,19 +47,19 @@ fn merge(receiver: &Receiver<FeedItem<String>>, nodes: usize, tape: &Tape) {
 /// Appends the lines of a batch to the tape, and then a line for each node that was found or lost.
 fn append_batch(batch: Vec<FeedItem<String>>, tape: &Tape) {
     let mut lines = Vec::new();
-    let mut notes = Vec::new();
+    let mut connection_changes = Vec::new();
     for item in batch {
         match item {
             FeedItem::Line(_, line) => lines.push(line),
-            FeedItem::Connected(node) => notes.push((node, None)),
-            FeedItem::Disconnected(node, reason) => notes.push((node, Some(reason))),
+            FeedItem::Connected(node) => connection_changes.push((node, None)),
+            FeedItem::Disconnected(node, reason) => connection_changes.push((node, Some(reason))),
             FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
         }
     }
     tape.push_live(lines.iter().map(String::as_str).collect());
-    for (node, lost) in notes {
+    for (node, disconnect_reason) in connection_changes {
         tape.push_note(|at| {
-            lost.map_or_else(|| note::node_found(at, node), |reason| note::node_lost(at, node, &reason))
+            disconnect_reason.map_or_else(|| note::node_found(at, node), |reason| note::node_lost(at, node, &reason))
         });
     }
 }

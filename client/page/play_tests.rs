@@ -62,8 +62,8 @@ fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
     Property::ALL.iter().find_map(|property| {
         let Verdict::Broken(broken) = &verdicts[property] else { return None };
         let lines = broken.earlier.into_iter().chain([broken.line]).map(|line| logs.lines[line].event.to_string());
-        let shown = lines.map(|line| line.split_whitespace().skip(1).collect::<Vec<_>>().join(" "));
-        Some((*property, shown.collect()))
+        let normalised = lines.map(|line| line.split_whitespace().skip(1).collect::<Vec<_>>().join(" "));
+        Some((*property, normalised.collect()))
     })
 }
 
@@ -75,21 +75,22 @@ fn built_in_stories_play_with_the_expected_verdict() {
         assert!(*name == "start" || text.starts_with("# ") && title(text).len() < 20, "{name} begins with its title");
         let expected = BUGGY_STORIES
             .iter()
-            .find(|(wrong, ..)| wrong == name)
+            .find(|(story_name, ..)| story_name == name)
             .map(|(_, _, property, lines)| (*property, lines.iter().map(|line| line.to_string()).collect()));
         let log: String = run.lines.iter().map(|line| format!("{}\n", line.text)).collect();
         assert_eq!(first_violation(&parse_logs(&log)), expected, "{name}");
     }
 }
 
-/// The claims must also hold without pre-vote. Only a story whose `lab` line has settings plays as it is both times.
+/// The claims must also hold without pre-vote. Only a story whose `lab_line` line has settings plays as it is both times.
 #[test]
-fn each_claim_of_the_stories_holds() {
+fn all_claims_in_built_in_stories_hold() {
     let mut claims = 0;
     for (name, text) in PAGE_STORIES.iter().chain(SCENARIOS) {
-        let lab = text.lines().find(|line| line.starts_with("lab ")).expect("it has a lab");
-        let plain = if lab.contains('=') { lab.to_string() } else { format!("{lab} pre-vote=off") };
-        for text in [text.to_string(), text.replacen(lab, &plain, 1)] {
+        let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("it has a lab");
+        let without_pre_vote =
+            if lab_line.contains('=') { lab_line.to_string() } else { format!("{lab_line} pre-vote=off") };
+        for text in [text.to_string(), text.replacen(lab_line, &without_pre_vote, 1)] {
             let run = play::story(&text);
             assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()), "{name}");
             claims += run.lines.iter().filter(|line| matches!(line.said, Said::Claim { .. })).count();
@@ -179,8 +180,8 @@ fn the_manual_has_all_commands() {
         play::Support::Unsupported => play::NEVER,
     };
     for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
-        let does = [in_virtual_time.unwrap_or(play::NEVER), cell(with_processes), cell(with_student)];
-        let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), does.join(" | "));
+        let descriptions = [in_virtual_time.unwrap_or(play::NEVER), cell(with_processes), cell(with_student)];
+        let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), descriptions.join(" | "));
         assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
     for property in Property::ALL {

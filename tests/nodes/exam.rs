@@ -22,38 +22,38 @@ use crate::common::installed::require;
 use crate::common::sample::{sample, seed};
 use crate::common::{TempDir, program};
 
-const GOOD: &str = include_str!("exam/good.py");
+const CORRECT_NODE: &str = include_str!("exam/good.py");
 const CHANGES: &str = include_str!("exam/changes.txt");
 
 /// How many nodes are judged at the same time.
-const NODES: usize = 2;
+const PARALLEL_EXAMS: usize = 2;
 
 /// A copy of the correct node with a few other lines.
 #[derive(Clone)]
 struct Variant {
     /// What the checks must say: FAIL, ok or -.
-    word: &'static str,
+    expected: &'static str,
     checks: Vec<&'static str>,
     name: &'static str,
     code: String,
 }
 
-fn good(name: &'static str) -> Variant {
-    Variant { word: "ok", checks: Vec::new(), name, code: GOOD.to_string() }
+fn correct_variant(name: &'static str) -> Variant {
+    Variant { expected: "ok", checks: Vec::new(), name, code: CORRECT_NODE.to_string() }
 }
 
 fn variants() -> Vec<Variant> {
-    let parts = CHANGES.split("\n== ").skip(1);
-    let variants = parts.map(|part| {
-        let (head, changes) = part.split_once('\n').unwrap_or_else(|| panic!("{part:?} changes nothing"));
-        let [checks, name, _] = head.splitn(3, ": ").collect::<Vec<_>>()[..] else {
-            panic!("{head}: CHECK: NAME: …")
+    let sections = CHANGES.split("\n== ").skip(1);
+    let variants = sections.map(|section| {
+        let (header, changes) = section.split_once('\n').unwrap_or_else(|| panic!("{section:?} changes nothing"));
+        let [checks, name, _] = header.splitn(3, ": ").collect::<Vec<_>>()[..] else {
+            panic!("{header}: CHECK: NAME: …")
         };
-        let right = checks.split_once(' ').filter(|(word, _)| ["ok", "-"].contains(word));
-        let (word, checks) = right.unwrap_or(("FAIL", checks));
+        let explicit_verdict = checks.split_once(' ').filter(|(expected, _)| ["ok", "-"].contains(expected));
+        let (expected, checks) = explicit_verdict.unwrap_or(("FAIL", checks));
         let changes = changes.split("\n\n").filter(|change| !change.trim().is_empty());
-        let code = changes.fold(GOOD.to_string(), |code, change| changed(&code, change, name));
-        Variant { word, checks: checks.split(' ').collect(), name, code }
+        let code = changes.fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, name));
+        Variant { expected, checks: checks.split(' ').collect(), name, code }
     });
     variants.collect()
 }
@@ -63,12 +63,12 @@ fn variant(name: &str) -> Variant {
 }
 
 /// The code after this change, whose old lines stand there once.
-fn changed(code: &str, change: &str, name: &str) -> String {
-    let side = |other: char| -> String {
-        let lines = change.lines().filter(|line| !line.starts_with(other));
+fn apply_change(code: &str, change: &str, name: &str) -> String {
+    let lines_without = |prefix: char| -> String {
+        let lines = change.lines().filter(|line| !line.starts_with(prefix));
         lines.map(|line| format!("{}\n", line.get(2..).unwrap_or_default())).collect()
     };
-    let (old, new) = (format!("\n{}", side('+')), format!("\n{}", side('-')));
+    let (old, new) = (format!("\n{}", lines_without('+')), format!("\n{}", lines_without('-')));
     let code = format!("\n{code}");
     assert_eq!(code.matches(&old).count(), 1, "{name}: good.py has these lines not once:{old}");
     code.replacen(&old, &new, 1)[1..].to_string()
@@ -84,9 +84,9 @@ struct Verdicts {
 }
 
 /// Judges these nodes by these checks, without any by all.
-fn judge<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed: &str) -> Verdicts {
+fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed: &str) -> Verdicts {
     let dir = TempDir::new();
-    let mut command = exam();
+    let mut command = exam_command();
     command.args(["--csv", "-"]).env("HELD_SEED", seed);
     if !checks.is_empty() {
         command.args(["--only", &checks.join(",")]);
@@ -98,59 +98,61 @@ fn judge<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed
     }
     let output = output(&mut command);
     let report = String::from_utf8_lossy(&output.stderr).into_owned();
-    let text = String::from_utf8_lossy(&output.stdout);
-    let mut rows = text.lines().map(|row| row.split(',').map(str::to_string).collect::<Vec<_>>());
-    let head = rows.next().unwrap_or_else(|| panic!("no rows: {report}"));
-    let count = head.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("{head:?}"));
+    let csv = String::from_utf8_lossy(&output.stdout);
+    let mut rows = csv.lines().map(|row| row.split(',').map(str::to_string).collect::<Vec<_>>());
+    let header = rows.next().unwrap_or_else(|| panic!("no rows: {report}"));
+    let ok_column = header.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("{header:?}"));
     // After `ok` comes `findings`, which may have commas, and then `same-log`.
-    let cells = |row: &[String]| [&row[1..count], &row[row.len() - (head.len() - count - 2)..]].concat();
-    let name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();
-    let rows = rows.map(|row| (name(&row[0]), cells(&row))).collect();
-    Verdicts { checks: cells(&head), rows, report }
+    let verdict_cells =
+        |row: &[String]| [&row[1..ok_column], &row[row.len() - (header.len() - ok_column - 2)..]].concat();
+    let node_name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();
+    let rows = rows.map(|row| (node_name(&row[0]), verdict_cells(&row))).collect();
+    Verdicts { checks: verdict_cells(&header), rows, report }
 }
 
 impl Verdicts {
-    fn word(&self, name: &str, check: &str) -> &str {
-        let at = self.checks.iter().position(|other| other == check).unwrap_or_else(|| panic!("no check {check}"));
-        let row = self.rows.iter().find(|(other, _)| other == name);
-        row.map_or("no row", |(_, words)| &words[at])
+    fn verdict(&self, name: &str, check: &str) -> &str {
+        let column =
+            self.checks.iter().position(|candidate| candidate == check).unwrap_or_else(|| panic!("no check {check}"));
+        let row = self.rows.iter().find(|(candidate, _)| candidate == name);
+        row.map_or("no row", |(_, verdicts)| &verdicts[column])
     }
 
     /// Each check that says this word, with the node.
-    fn with(&self, word: &str) -> Vec<String> {
-        let named = |(name, words): &(String, Vec<String>)| {
-            let checks = self.checks.iter().zip(words).filter(|(_, other)| *other == word);
+    fn checks_with(&self, verdict: &str) -> Vec<String> {
+        let matching_checks = |(name, verdicts): &(String, Vec<String>)| {
+            let checks = self.checks.iter().zip(verdicts).filter(|(_, actual)| *actual == verdict);
             checks.map(|(check, _)| format!("{name}: {check}")).collect::<Vec<_>>()
         };
-        self.rows.iter().flat_map(named).collect()
+        self.rows.iter().flat_map(matching_checks).collect()
     }
 }
 
 /// Does this work for all items, some at a time, and returns what is wrong.
-fn each<T: Sync>(items: &[T], jobs: usize, work: impl Fn(&T) -> Option<String> + Sync) -> Vec<String> {
-    let (next, wrong) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Option<String> + Sync) -> Vec<String> {
+    let (next, failures) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
                 while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let found = work(item);
-                    wrong.lock().unwrap().extend(found);
+                    let failure = check(item);
+                    failures.lock().unwrap().extend(failure);
                 }
             });
         }
     });
-    wrong.into_inner().unwrap()
+    failures.into_inner().unwrap()
 }
 
 /// The client, for a command that starts Python.
-fn client() -> Command {
+fn client_command() -> Command {
     static CHECKED: Once = Once::new();
     CHECKED.call_once_force(|_| require("python3"));
     Command::new(program("client"))
 }
 
-fn exam() -> Command {
-    let mut command = client();
+fn exam_command() -> Command {
+    let mut command = client_command();
     command.arg("exam").stdin(Stdio::null());
     command
 }
@@ -160,49 +162,58 @@ fn output(command: &mut Command) -> Output {
 }
 
 /// Creates a virtual environment with this file in its `site-packages`. Returns the directory of its `python3`.
-fn venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
+fn create_venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     let venv = dir.path().join("venv");
     assert!(output(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success());
-    let python = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
-    fs::write(python.join("site-packages").join(name), code).unwrap();
+    let python_lib = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
+    fs::write(python_lib.join("site-packages").join(name), code).unwrap();
     venv.join("bin")
 }
 
 /// Runs each node's checks. The verdicts must be as expected, and the story below a FAIL must reproduce it.
 fn assert_verdicts(nodes: &[Variant], seed: u64) {
     let seed = seed.to_string();
-    let judge = |node: &Variant| {
-        let verdicts = judge([node], &node.checks, &seed);
-        let other = node.checks.iter().any(|check| verdicts.word(node.name, check) != node.word);
-        let other = other.then(|| format!("not {}\n{}", node.word, verdicts.report));
-        let untold = verdicts.report.split("\nFAIL  ").skip(1).find_map(|fail| story_shows(&node.code, fail, &seed));
-        Some(format!("{}: {}", node.name, other.or(untold)?))
+    let check_variant = |node: &Variant| {
+        let results = run_exam([node], &node.checks, &seed);
+        let has_mismatch = node.checks.iter().any(|check| results.verdict(node.name, check) != node.expected);
+        let verdict_error = has_mismatch.then(|| format!("not {}\n{}", node.expected, results.report));
+        let story_error = results
+            .report
+            .split("\nFAIL  ")
+            .skip(1)
+            .find_map(|failure_report| check_failure_story(&node.code, failure_report, &seed));
+        Some(format!("{}: {}", node.name, verdict_error.or(story_error)?))
     };
-    let wrong = each(nodes, NODES, judge);
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    let failures = collect_failures(nodes, PARALLEL_EXAMS, check_variant);
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 /// Plays the story below a FAIL. What is wrong with it, if the page would not show what the exam has found.
-fn story_shows(code: &str, fail: &str, seed: &str) -> Option<String> {
-    let Some((_, link)) = fail.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' ')) else {
-        return Some(format!("no story: {fail}"));
+fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<String> {
+    let Some((_, link)) =
+        failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' '))
+    else {
+        return Some(format!("no story: {failure_report}"));
     };
-    let folder = TempDir::new();
-    fs::write(folder.path().join("node.py"), code).unwrap();
-    let story = told(link);
-    let mut client = client();
-    client.current_dir(folder.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
-    let played = held::tell(&mut client, &story);
-    let (run, why) = (String::from_utf8_lossy(&played.stdout), String::from_utf8_lossy(&played.stderr));
+    let dir = TempDir::new();
+    fs::write(dir.path().join("node.py"), code).unwrap();
+    let story = decode_story_link(link);
+    let mut command = client_command();
+    command.current_dir(dir.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
+    let output = held::run_with_story(&mut command, &story);
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     // The last line is a claim that does not hold, or words; or the page marks something by itself.
-    let last = format!("line {}, ", story.lines().count());
-    let is_shown = run.contains('✗') || story.contains("\n# ") || why.contains("does not start") || why.contains(&last);
-    (!is_shown).then(|| format!("{fail}\n{story}\n{run}{why}"))
+    let last_line = format!("line {}, ", story.lines().count());
+    let is_shown = stdout.contains('✗')
+        || story.contains("\n# ")
+        || stderr.contains("does not start")
+        || stderr.contains(&last_line);
+    (!is_shown).then(|| format!("{failure_report}\n{story}\n{stdout}{stderr}"))
 }
 
 /// The story in a link.
-fn told(link: &str) -> String {
-    let line = |line: &str| {
+fn decode_story_link(link: &str) -> String {
+    let decode_line = |line: &str| {
         let line = line.replace("-to-", "->").replace('.', " ");
         let mut parts = line.split('_');
         let first = parts.next().unwrap_or_default().to_string();
@@ -211,35 +222,35 @@ fn told(link: &str) -> String {
             None => text + "_" + part,
         })
     };
-    link.trim_start_matches("story.").split("..").map(line).collect::<Vec<_>>().join("\n")
+    link.trim_start_matches("story.").split("..").map(decode_line).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn the_correct_node_is_ok() {
+fn correct_node_passes_all_checks() {
     // Its timeouts may be those of the Raft paper, too.
-    let paper = Variant { code: GOOD.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..good("paper") };
-    let verdicts = judge([&good("good"), &paper], &[], "");
-    assert_eq!(verdicts.with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
-    for word in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
-        assert!(verdicts.report.contains(word), "{}", verdicts.report);
+    let paper = Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
+    let verdicts = run_exam([&correct_variant("good"), &paper], &[], "");
+    assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
+    for text in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
+        assert!(verdicts.report.contains(text), "{}", verdicts.report);
     }
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_hidden_node_and_one_that_votes_twice_are_caught() {
+fn unreachable_node_and_double_voter_fail() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), seed());
 }
 
 /// The sample has one broken node for each check, one that cannot be judged, and three correct ones.
 #[test]
 #[ignore = "long, needs python3"]
-fn each_node_gets_its_verdict() {
+fn each_node_gets_expected_verdict() {
     let seed = seed();
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for node in variants() {
-        groups.entry(if node.word == "FAIL" { node.checks[0] } else { node.word }).or_default().push(node);
+        groups.entry(if node.expected == "FAIL" { node.checks[0] } else { node.expected }).or_default().push(node);
     }
     let nodes = groups.into_iter().flat_map(|(group, nodes)| sample(nodes, if group == "ok" { 3 } else { 1 }, seed));
     assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
@@ -248,25 +259,25 @@ fn each_node_gets_its_verdict() {
 /// Each check plays once, so the machine must not matter: neither a busy loop nor few open files.
 #[test]
 #[ignore = "long, needs python3"]
-fn a_busy_machine_gives_the_same_table() {
+fn verdicts_do_not_depend_on_machine_load() {
     let dir = TempDir::new();
     let nodes = sample(variants().into_iter().step_by(11), 1, seed());
     for node in &nodes {
         println!("{}", node.name);
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();
     }
-    let table = || {
+    let run_exam_csv = || {
         let mut shell = Command::new("sh");
         shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(program("client")).stdin(Stdio::null());
-        let judged = output(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
-        String::from_utf8(judged.stdout).unwrap()
+        let exam_output = output(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
+        String::from_utf8(exam_output.stdout).unwrap()
     };
-    let first = table();
-    let goes_on = Arc::new(());
-    let still = Arc::downgrade(&goes_on);
-    thread::spawn(move || while still.strong_count() > 0 {});
-    let second = table();
-    drop(goes_on);
+    let first = run_exam_csv();
+    let keep_spinning = Arc::new(());
+    let stop_signal = Arc::downgrade(&keep_spinning);
+    thread::spawn(move || while stop_signal.strong_count() > 0 {});
+    let second = run_exam_csv();
+    drop(keep_spinning);
     assert!(first.lines().count() > nodes.len(), "{first}");
     assert_eq!(first, second);
 }

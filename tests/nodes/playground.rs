@@ -12,26 +12,26 @@ use crate::common::web::json::Json;
 use crate::common::web::member;
 use crate::common::{TempDir, clean_command, program};
 
-const PLAY: &str = "['client', 'play', '--json', '-']";
+const PLAY_ARGUMENTS: &str = "['client', 'play', '--json', '-']";
 
 /// `.ci/playground` with these arguments, called in this folder.
-fn playground(arguments: &[&str], folder: &Path) -> Output {
+fn run_build_script(arguments: &[&str], dir: &Path) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
-    Command::new(script).args(arguments).current_dir(folder).output().unwrap()
+    Command::new(script).args(arguments).current_dir(dir).output().unwrap()
 }
 
 /// The file to test: the one in `PLAYGROUND`, or a new one in this folder.
-fn made(folder: &Path) -> PathBuf {
+fn find_or_build_page(dir: &Path) -> PathBuf {
     if let Some(file) = env::var_os("PLAYGROUND") {
         return fs::canonicalize(file).unwrap();
     }
-    let output = playground(&["a page.html"], folder);
+    let output = run_build_script(&["a page.html"], dir);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    folder.join("a page.html")
+    dir.join("a page.html")
 }
 
 /// What `client play --json` prints about a link, or with `-` about this story.
-fn native(link: &str, story: &str) -> String {
+fn native_output(link: &str, story: &str) -> String {
     let mut client = clean_command(program("client"));
     client.args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = client.spawn().unwrap();
@@ -40,16 +40,16 @@ fn native(link: &str, story: &str) -> String {
 }
 
 /// What the program in the page prints, or why it does not.
-fn ask(browser: &Browser, words: &str, story: &str) -> String {
-    browser.run(&format!("return Page.core({words}, {}).catch(error => error.message)", Json::string(story)))
+fn wasm_output(browser: &Browser, arguments: &str, story: &str) -> String {
+    browser.run(&format!("return Page.core({arguments}, {}).catch(error => error.message)", Json::string(story)))
 }
 
 #[test]
 #[ignore = "long, needs chromedriver and the target wasm32-wasip1"]
-fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answers() {
+fn single_file_page_works_offline_and_matches_client() {
     let browser = Browser::start();
-    let folder = TempDir::new();
-    let file = made(folder.path());
+    let dir = TempDir::new();
+    let file = find_or_build_page(dir.path());
     browser.go_offline();
     let url = format!("file://{}", file.display()).replace(' ', "%20");
     browser.open(&url);
@@ -57,26 +57,26 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
     browser.run("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
     browser.wait("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
 
-    let offer = Json::parse(&native("#", "")).unwrap();
-    let text = |story: &Json| match member(story, "text") {
+    let catalogue = Json::parse(&native_output("#", "")).unwrap();
+    let story_text = |story: &Json| match member(story, "text") {
         Some(Json::String(text)) => text,
         _ => panic!("{story}"),
     };
     let mut stories: Vec<String> = Vec::new();
-    for offered in ["ready", "levels"] {
-        let Some(Json::Array(all)) = member(&offer, offered) else { panic!("no {offered}") };
-        stories.extend(all.iter().map(text));
+    for list_name in ["ready", "levels"] {
+        let Some(Json::Array(list)) = member(&catalogue, list_name) else { panic!("no {list_name}") };
+        stories.extend(list.iter().map(story_text));
     }
     stories.extend(["", "lab 3\nappend 1 \"<b>é\u{1f600}</b>\"\nrun 600s", "lab 3\nfly 1"].map(str::to_string));
     assert!(stories.len() > 20);
     for story in stories {
-        assert!(ask(&browser, PLAY, &story) == native("-", &story), "{story}");
+        assert!(wasm_output(&browser, PLAY_ARGUMENTS, &story) == native_output("-", &story), "{story}");
     }
 
     // The program may fail: the next question begins from nothing.
-    let refused = ask(&browser, "['client', 'cluster']", "");
-    assert!(refused.starts_with("the program in this file has failed: "), "{refused}");
-    assert_eq!(ask(&browser, PLAY, "lab 3"), native("-", "lab 3"));
+    let error = wasm_output(&browser, "['client', 'cluster']", "");
+    assert!(error.starts_with("the program in this file has failed: "), "{error}");
+    assert_eq!(wasm_output(&browser, PLAY_ARGUMENTS, "lab 3"), native_output("-", "lab 3"));
     assert_eq!(browser.console(), [""; 0]);
     assert_eq!(browser.value("performance.getEntriesByType('resource').length"), "0");
 
@@ -105,10 +105,10 @@ fn the_page_as_one_file_plays_without_a_network_and_answers_what_the_client_answ
 }
 
 #[test]
-fn the_script_that_makes_one_file_writes_over_no_other_file() {
-    let folder = TempDir::new();
-    fs::write(folder.path().join("thesis.html"), "<p>mine").unwrap();
-    for (arguments, why) in [
+fn build_script_rejects_invalid_or_foreign_output_file() {
+    let dir = TempDir::new();
+    fs::write(dir.path().join("thesis.html"), "<p>mine").unwrap();
+    for (arguments, expected) in [
         (&[][..], "expected the file to write"),
         (&["--help"], "expected the file to write"),
         (&["a.html", "b.html"], "expected the file to write"),
@@ -116,27 +116,27 @@ fn the_script_that_makes_one_file_writes_over_no_other_file() {
         (&["no folder/a.html"], "there is no folder no folder"),
         (&["thesis.html"], "thesis.html is another file"),
     ] {
-        let output = playground(arguments, folder.path());
-        let said = String::from_utf8_lossy(&output.stderr).to_string();
-        assert!(output.status.code() == Some(2) && said.contains(why), "{arguments:?}: {said}");
+        let output = run_build_script(arguments, dir.path());
+        let stderr = String::from_utf8_lossy(&output.stderr).to_string();
+        assert!(output.status.code() == Some(2) && stderr.contains(expected), "{arguments:?}: {stderr}");
     }
-    assert_eq!(fs::read_to_string(folder.path().join("thesis.html")).unwrap(), "<p>mine");
+    assert_eq!(fs::read_to_string(dir.path().join("thesis.html")).unwrap(), "<p>mine");
 }
 
 /// On Windows the names of folders have backslashes. This compiler does nothing else.
 #[test]
 #[ignore = "needs gzip and openssl"]
-fn the_script_that_makes_one_file_takes_a_compiler_with_a_windows_path() {
+fn build_script_accepts_compiler_with_windows_path() {
     use std::os::unix::fs::PermissionsExt;
 
-    let folder = TempDir::new();
-    let compiler = folder.path().join("rustc");
+    let dir = TempDir::new();
+    let compiler = dir.path().join("rustc");
     let sysroot = r#"C:\Users\"Jane""#;
-    let says = format!("case $* in *sysroot*) printf %s '{sysroot}';; *libdir*) echo .;; *) exit 7;; esac");
-    fs::write(&compiler, format!("#!/bin/sh\n{says}\n")).unwrap();
+    let script_body = format!("case $* in *sysroot*) printf %s '{sysroot}';; *libdir*) echo .;; *) exit 7;; esac");
+    fs::write(&compiler, format!("#!/bin/sh\n{script_body}\n")).unwrap();
     fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755)).unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
-    let output = Command::new(script).arg("a.html").current_dir(folder.path()).env("RUSTC", compiler).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("exit status: 7"), "cargo has read its settings, and then calls the compiler: {said}");
+    let output = Command::new(script).arg("a.html").current_dir(dir.path()).env("RUSTC", compiler).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("exit status: 7"), "cargo has read its settings, and then calls the compiler: {stderr}");
 }

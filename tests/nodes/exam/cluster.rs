@@ -11,47 +11,47 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
-use super::{GOOD, Variant, changed, client, good, variant, variants};
+use super::{CORRECT_NODE, Variant, apply_change, client_command, correct_variant, variant, variants};
 use crate::common::sample::{choose, is_full, seed};
 use crate::common::web::Web;
 use crate::common::{PATIENCE, TempDir, free_port};
 
 /// What begins the line of a contradiction.
-const MARK: &str = "client  | ✗ ";
+const VIOLATION_PREFIX: &str = "client  | ✗ ";
 
 /// The three nodes of a file.
-pub struct Live {
+pub struct StudentCluster {
     web: Web,
-    orders: ChildStdin,
-    printed: Arc<Mutex<Vec<String>>>,
+    stdin: ChildStdin,
+    output_lines: Arc<Mutex<Vec<String>>>,
     file: PathBuf,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
-impl Live {
-    fn start(code: &str) -> Live {
-        let live = Live::launch(code, &[]);
-        live.wait(1, "runs, a follower in term 0");
-        live
+impl StudentCluster {
+    fn start(code: &str) -> StudentCluster {
+        let cluster = StudentCluster::spawn(code, &[]);
+        cluster.wait_for_lines(1, "runs, a follower in term 0");
+        cluster
     }
 
     /// Starts the client with these environment variables.
-    pub fn launch(code: &str, variables: &[(&str, &Path)]) -> Live {
-        let (folder, port) = (TempDir::new(), free_port());
-        let file = folder.path().join("node_JaneDoe.py");
+    pub fn spawn(code: &str, variables: &[(&str, &Path)]) -> StudentCluster {
+        let (dir, port) = (TempDir::new(), free_port());
+        let file = dir.path().join("node_JaneDoe.py");
         fs::write(&file, code).unwrap();
-        let mut command = client();
+        let mut command = client_command();
         command.args(["cluster", "--http-base", &port.to_string()]).arg(&file).envs(variables.iter().copied());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (orders, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        let printed = Arc::new(Mutex::new(Vec::new()));
-        let lines = printed.clone();
-        thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line)));
-        Live { web: Web::beside(child, port), orders, printed, file, _folder: folder }
+        let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
+        let output_lines = Arc::new(Mutex::new(Vec::new()));
+        let lines = output_lines.clone();
+        thread::spawn(move || stdout.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line)));
+        StudentCluster { web: Web::beside(child, port), stdin, output_lines, file, _dir: dir }
     }
 
-    fn order(&mut self, line: &str) {
-        writeln!(self.orders, "{line}").unwrap();
+    fn send_command(&mut self, line: &str) {
+        writeln!(self.stdin, "{line}").unwrap();
     }
 
     /// The page's button, and the answer True.
@@ -59,75 +59,78 @@ impl Live {
         self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect(200);
     }
 
-    fn count(&self, part: &str) -> usize {
-        self.printed.lock().unwrap().iter().filter(|line| line.contains(part)).count()
+    fn count_lines(&self, part: &str) -> usize {
+        self.output_lines.lock().unwrap().iter().filter(|line| line.contains(part)).count()
     }
 
     /// Waits until this many lines have this part.
-    pub fn wait(&self, count: usize, part: &str) {
-        let began = Instant::now();
-        while self.count(part) < count {
-            assert!(began.elapsed() < 2 * PATIENCE, "never {count} lines with {part:?}:\n{}", self.text());
+    pub fn wait_for_lines(&self, count: usize, part: &str) {
+        let started_at = Instant::now();
+        while self.count_lines(part) < count {
+            assert!(started_at.elapsed() < 2 * PATIENCE, "never {count} lines with {part:?}:\n{}", self.output());
             thread::sleep(Duration::from_millis(20));
         }
     }
 
-    fn text(&self) -> String {
-        self.printed.lock().unwrap().join("\n")
+    fn output(&self) -> String {
+        self.output_lines.lock().unwrap().join("\n")
     }
 }
 
 /// The correct node, with timers of its own that are short.
-fn quick() -> String {
-    let quick = GOOD.replace("(6, 10), 2", "(1, 2), 0.3");
-    assert_ne!(quick, GOOD);
-    quick
+fn fast_node() -> String {
+    let code = CORRECT_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
+    assert_ne!(code, CORRECT_NODE);
+    code
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_students_file_runs_as_it_was_saved_last() {
-    let mut live = Live::start(&quick());
-    live.wait(1, "now a leader");
-    live.append("SET 5");
+fn restart_loads_latest_version_of_file() {
+    let mut cluster = StudentCluster::start(&fast_node());
+    cluster.wait_for_lines(1, "now a leader");
+    cluster.append("SET 5");
     // A wrong file ends its own node alone.
-    fs::write(&live.file, "def :").unwrap();
-    live.order("start 2");
-    live.wait(1, "node_2  | SyntaxError");
-    live.wait(1, "node_2 has exited");
-    live.append("ADD 1");
-    fs::write(&live.file, quick().replace("runs, a follower", "is the new one, a follower")).unwrap();
-    live.order("start 2");
-    live.wait(1, "node_2  | node 2 is the new one");
-    let news = live.web.get(1, "/page/news").expect(200).body;
-    assert!(news.contains(r#"node_2 starts"#) && news.contains(r#""words":"\"ADD 1\"""#), "{news}");
-    assert!(live.web.get(1, "/keys/a").expect(409).error().contains("no keys"));
-    assert_eq!(live.count(MARK), 0, "{}", live.text());
+    fs::write(&cluster.file, "def :").unwrap();
+    cluster.send_command("start 2");
+    cluster.wait_for_lines(1, "node_2  | SyntaxError");
+    cluster.wait_for_lines(1, "node_2 has exited");
+    cluster.append("ADD 1");
+    fs::write(&cluster.file, fast_node().replace("runs, a follower", "is the new one, a follower")).unwrap();
+    cluster.send_command("start 2");
+    cluster.wait_for_lines(1, "node_2  | node 2 is the new one");
+    let updates = cluster.web.get(1, "/page/news").expect(200).body;
+    assert!(updates.contains(r#"node_2 starts"#) && updates.contains(r#""words":"\"ADD 1\"""#), "{updates}");
+    assert!(cluster.web.get(1, "/keys/a").expect(409).error().contains("no keys"));
+    assert_eq!(cluster.count_lines(VIOLATION_PREFIX), 0, "{}", cluster.output());
 }
 
 /// A call to a stopped node, and one with a wrong number of arguments.
 #[test]
 #[ignore = "needs python3"]
-fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_terminal() {
-    let ends = variant("heartbeats_end").code;
-    let ends = ends.replace("(6, 10), 2", "(1, 2), 0.3");
-    let more = "-             answers = self.everyone('heartbeat', entry)\n\
+fn exception_is_shown_on_page_and_in_terminal() {
+    let dying_thread = variant("heartbeats_end").code;
+    let dying_thread = dying_thread.replace("(6, 10), 2", "(1, 2), 0.3");
+    let extra_argument = "-             answers = self.everyone('heartbeat', entry)\n\
                 +             answers = self.everyone('heartbeat', self.term, entry)";
-    for (code, exception) in [(&ends, "socket.gaierror"), (&changed(&ends, more, "more"), "xmlrpc.client.Fault")] {
-        let mut live = Live::start(code);
-        live.wait(1, "now a leader");
-        live.order("stop 3");
-        live.wait(1, &format!("| {exception}: "));
-        let text = live.text();
-        assert!(text.contains("node_JaneDoe.py\", line ") && !text.contains("client.py"), "{text}");
+    for (code, exception) in [
+        (&dying_thread, "socket.gaierror"),
+        (&apply_change(&dying_thread, extra_argument, "more"), "xmlrpc.client.Fault"),
+    ] {
+        let mut cluster = StudentCluster::start(code);
+        cluster.wait_for_lines(1, "now a leader");
+        cluster.send_command("stop 3");
+        cluster.wait_for_lines(1, &format!("| {exception}: "));
+        let output = cluster.output();
+        assert!(output.contains("node_JaneDoe.py\", line ") && !output.contains("client.py"), "{output}");
         let row = format!(r#""kind":"raised","call":"{exception} (line "#);
-        let says = if code == &ends { "died from an exception" } else { "heartbeat() of node_" };
-        let began = Instant::now();
-        let mut news = String::new();
-        while !(news.contains(&row) && news.contains(says)) {
-            assert!(began.elapsed() < PATIENCE, "{exception}{says}: not in {news}");
+        let message = if code == &dying_thread { "died from an exception" } else { "heartbeat() of node_" };
+        let started_at = Instant::now();
+        let mut updates = String::new();
+        while !(updates.contains(&row) && updates.contains(message)) {
+            assert!(started_at.elapsed() < PATIENCE, "{exception}{message}: not in {updates}");
             thread::sleep(Duration::from_millis(50));
-            news = live.web.get(1, "/page/news").expect(200).body;
+            updates = cluster.web.get(1, "/page/news").expect(200).body;
         }
     }
 }
@@ -135,12 +138,16 @@ fn an_exception_is_a_row_on_the_page_and_shows_the_students_own_lines_in_the_ter
 /// Python's server compresses a long answer if the caller accepts that.
 #[test]
 #[ignore = "needs python3"]
-fn a_long_answer_is_shown() {
-    let heard = "          print(f'heartbeat heard, with {leader_entry!r}')\n";
-    let live = Live::start(&changed(&quick(), &format!("{heard}+         return ['SET 5'] * 99"), "long"));
-    let began = Instant::now();
-    while !live.web.get(1, "/page/news").expect(200).body.contains("heartbeat('') = ['SET 5', ") {
-        assert!(began.elapsed() < PATIENCE, "{}", live.text());
+fn page_shows_long_reply() {
+    let context_line = "          print(f'heartbeat heard, with {leader_entry!r}')\n";
+    let cluster = StudentCluster::start(&apply_change(
+        &fast_node(),
+        &format!("{context_line}+         return ['SET 5'] * 99"),
+        "long",
+    ));
+    let started_at = Instant::now();
+    while !cluster.web.get(1, "/page/news").expect(200).body.contains("heartbeat('') = ['SET 5', ") {
+        assert!(started_at.elapsed() < PATIENCE, "{}", cluster.output());
         thread::sleep(Duration::from_millis(50));
     }
 }
@@ -148,9 +155,9 @@ fn a_long_answer_is_shown() {
 /// Each of these shows its fault when the lab's client appends, or two nodes stand at once.
 #[test]
 #[ignore = "long, needs python3"]
-fn what_contradicts_the_lab_is_marked() {
+fn rule_violations_are_flagged() {
     thread::scope(|scope| {
-        for (name, splits, mark) in [
+        for (name, needs_split_vote, message) in [
             ("string_never_sent", false, "though no follower accepted the string"),
             ("string_to_one", false, "never receives it"),
             ("vote_by_candidate", true, "votes twice in term"),
@@ -158,80 +165,86 @@ fn what_contradicts_the_lab_is_marked() {
         ] {
             scope.spawn(move || {
                 let node = variant(name);
-                let live = Live::start(&node.code);
-                if splits {
-                    live.web.post(1, "/admin/split-vote", "{}").expect(200);
+                let cluster = StudentCluster::start(&node.code);
+                if needs_split_vote {
+                    cluster.web.post(1, "/admin/split-vote", "{}").expect(200);
                 } else {
-                    live.wait(1, "now a leader");
+                    cluster.wait_for_lines(1, "now a leader");
                     // The judge wants a quiet time before a string.
                     thread::sleep(Duration::from_secs(6));
-                    live.append("SET 5");
+                    cluster.append("SET 5");
                 }
-                live.wait(1, mark);
-                let news = live.web.get(1, "/page/news").expect(200).body;
-                assert!(news.contains(mark) && news.contains("?"), "{news}");
+                cluster.wait_for_lines(1, message);
+                let updates = cluster.web.get(1, "/page/news").expect(200).body;
+                assert!(updates.contains(message) && updates.contains("?"), "{updates}");
             });
         }
     });
 }
 
 /// Random buttons and strings, in the lab's time.
-fn play(node: &Variant, seed: u64, lasts: Duration) -> Result<(), String> {
-    let (mut live, mut random, began) = (Live::start(&node.code), Random::from_seed(seed), Instant::now());
-    let mut strings = 0;
-    while began.elapsed() < lasts {
-        let (one, other) = (1 + random.below(3), 1 + random.below(2));
-        let other = if other < one { other } else { other + 1 };
-        let fault = |words: String| format!(r#"{{"node":"{one}","fault":"{words}"}}"#);
-        let (path, body) = match random.below(16) {
+fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(), String> {
+    let (mut cluster, mut rng, started_at) =
+        (StudentCluster::start(&node.code), Random::from_seed(seed), Instant::now());
+    let mut append_count = 0;
+    while started_at.elapsed() < duration {
+        let (target, peer) = (1 + rng.below(3), 1 + rng.below(2));
+        let peer = if peer < target { peer } else { peer + 1 };
+        let fault = |fault_text: String| format!(r#"{{"node":"{target}","fault":"{fault_text}"}}"#);
+        let (path, body) = match rng.below(16) {
             0 => ("/admin/fault", fault("crash".to_string())),
-            1 | 2 => ("/admin/fault", fault(format!("crash --for {}s", 1 + random.below(15)))),
-            3 | 4 => ("/admin/start", format!(r#"{{"node":"{one}"}}"#)),
-            5 => ("/admin/fault", fault(format!("pause {}s", 1 + random.below(12)))),
-            6 => ("/admin/fault", fault(format!("cut {other}"))),
-            7 => ("/admin/fault", fault(format!("delay {other} {}ms", 100 + random.below(900)))),
+            1 | 2 => ("/admin/fault", fault(format!("crash --for {}s", 1 + rng.below(15)))),
+            3 | 4 => ("/admin/start", format!(r#"{{"node":"{target}"}}"#)),
+            5 => ("/admin/fault", fault(format!("pause {}s", 1 + rng.below(12)))),
+            6 => ("/admin/fault", fault(format!("cut {peer}"))),
+            7 => ("/admin/fault", fault(format!("delay {peer} {}ms", 100 + rng.below(900)))),
             8 | 9 => ("/admin/heal", "{}".to_string()),
             10 => ("/admin/split-vote", "{}".to_string()),
             _ => {
-                strings += 1;
-                ("/page/append", format!(r#"{{"text":"SET {strings}"}}"#))
+                append_count += 1;
+                ("/page/append", format!(r#"{{"text":"SET {append_count}"}}"#))
             }
         };
         // A button may refuse: the node does not run, for example.
-        live.web.post(1, path, &body);
+        cluster.web.post(1, path, &body);
         // Some moments are quiet, so that the judge looks at strings too.
-        let most = Duration::from_secs(if random.one_in(3) { 25 } else { 4 });
-        thread::sleep(random.duration(Duration::from_millis(10), most));
+        let max_pause = Duration::from_secs(if rng.one_in(3) { 25 } else { 4 });
+        thread::sleep(rng.duration(Duration::from_millis(10), max_pause));
     }
-    live.order("quit");
+    cluster.send_command("quit");
     thread::sleep(Duration::from_secs(1));
-    if live.count(MARK) == 0 { Ok(()) } else { Err(format!("{} with the seed {seed}:\n{}", node.name, live.text())) }
+    if cluster.count_lines(VIOLATION_PREFIX) == 0 {
+        Ok(())
+    } else {
+        Err(format!("{} with the seed {seed}:\n{}", node.name, cluster.output()))
+    }
 }
 
 /// `HONEST=all` plays all correct nodes, five at a time; `HONEST=polls` one of them. `SEED` repeats a run's buttons.
 #[test]
 #[ignore = "long, needs python3"]
-fn no_honest_run_is_marked() {
+fn correct_nodes_are_never_flagged() {
     let seed = seed();
     let (count, seconds) = if is_full() { (5, 150) } else { (2, 60) };
-    let mut honest: Vec<Variant> = variants().into_iter().filter(|node| node.word == "ok").collect();
-    honest.push(good("good"));
-    let chosen = env::var("HONEST").unwrap_or_default();
-    match chosen.as_str() {
-        "" => honest = choose(honest, count, seed),
+    let mut correct_nodes: Vec<Variant> = variants().into_iter().filter(|node| node.expected == "ok").collect();
+    correct_nodes.push(correct_variant("good"));
+    let selection = env::var("HONEST").unwrap_or_default();
+    match selection.as_str() {
+        "" => correct_nodes = choose(correct_nodes, count, seed),
         "all" => {}
-        name => honest.retain(|node| node.name == name),
+        name => correct_nodes.retain(|node| node.name == name),
     }
-    assert!(!honest.is_empty(), "HONEST={chosen}: no correct node has this name");
-    let lasts = Duration::from_secs(seconds);
-    let marked: Vec<String> = honest
+    assert!(!correct_nodes.is_empty(), "HONEST={selection}: no correct node has this name");
+    let duration = Duration::from_secs(seconds);
+    let failures: Vec<String> = correct_nodes
         .chunks(5)
         .flat_map(|nodes| {
             thread::scope(|scope| {
-                let played: Vec<_> = nodes.iter().map(|node| scope.spawn(move || play(node, seed, lasts))).collect();
-                played.into_iter().filter_map(|one| one.join().unwrap().err()).collect::<Vec<_>>()
+                let runs: Vec<_> =
+                    nodes.iter().map(|node| scope.spawn(move || run_random_actions(node, seed, duration))).collect();
+                runs.into_iter().filter_map(|run| run.join().unwrap().err()).collect::<Vec<_>>()
             })
         })
         .collect();
-    assert!(marked.is_empty(), "{}", marked.join("\n\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }

@@ -4,26 +4,26 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use super::{GOOD, Variant, client, each, good, variants};
+use super::{CORRECT_NODE, Variant, client_command, collect_failures, correct_variant, variants};
 use crate::common::TempDir;
 use crate::common::sample::{sample, seed};
 
 /// Ways to wait, as Python that waits for 5 s and then prints.
-const WAYS: &str = include_str!("waits.txt");
+const WAIT_METHODS: &str = include_str!("waits.txt");
 /// The ways that this system lacks.
 #[cfg(target_os = "linux")]
-const MISSING_WAYS: [&str; 0] = [];
+const UNAVAILABLE_WAIT_METHODS: [&str; 0] = [];
 #[cfg(not(target_os = "linux"))]
-const MISSING_WAYS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
+const UNAVAILABLE_WAIT_METHODS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
 /// What stands before each of them.
-const HEAD: &str =
+const PRELUDE: &str =
     "import asyncio, concurrent.futures, multiprocessing, os, queue, sched, select, selectors, signal, socket
 import subprocess, sys, threading, time
 BEGAN = time.time()
 def say(): print('at %.2f' % (time.time() - BEGAN))
 ";
 /// A module that waits in a loop without a pause.
-const BESIDE: &str = "import threading
+const BUSY_WAIT_MODULE: &str = "import threading
 def wait():
     done = []
     threading.Timer(5, done.append, [1]).start()
@@ -35,81 +35,84 @@ const STORY: &str =
     "lab 3\ntimer 1\ndeliver 1->2\ndeliver\nappend 1 \"SET 5\"\ndeliver\nrun 4s\ntimer 2\ntimer 3\ndeliver\nrun 8s
 crash 1\nrun 10s\nrestart 1\nrun 4s";
 /// One node of so many plays a story twice.
-const EACH: usize = 4;
+const VARIANT_STEP: usize = 4;
 /// How many clients run side by side.
 const JOBS: usize = 3;
 
-pub fn tell(client: &mut Command, story: &str) -> Output {
-    let client = client.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut client = client.spawn().unwrap();
-    client.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
-    client.wait_with_output().unwrap()
+pub fn run_with_story(command: &mut Command, story: &str) -> Output {
+    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
+    child.wait_with_output().unwrap()
 }
 
 /// What the client prints of this story, and then its complaints. It runs with the open file limit of a shell on macOS.
-pub fn play(code: &str, story: &str, is_plain: bool) -> String {
-    let folder = TempDir::new();
-    let file = folder.path().join("node_JaneDoe.py");
+pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
+    let dir = TempDir::new();
+    let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, code).unwrap();
-    fs::write(folder.path().join("beside.py"), BESIDE).unwrap();
+    fs::write(dir.path().join("beside.py"), BUSY_WAIT_MODULE).unwrap();
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -S -n 256; exec \"$0\" play \"$1\" -"]);
-    if is_plain {
+    if macos_mode {
         // The client in `PROGRAMS` ignores this variable.
         shell.arg(env!("CARGO_BIN_EXE_client")).env("HELD_PLAIN", "1");
     } else {
-        shell.arg(client().get_program());
+        shell.arg(client_command().get_program());
     }
-    let output = tell(shell.arg(file), story);
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    text(output.stdout) + "\n" + &text(output.stderr)
+    let output = run_with_story(shell.arg(file), story);
+    let decode = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+    decode(output.stdout) + "\n" + &decode(output.stderr)
 }
 
 #[test]
 #[ignore = "long, needs python3"]
-fn each_way_to_wait_is_held_or_named() {
-    let (held, named) = WAYS.split_once("\n==== named\n").unwrap();
-    let ways = |part: &'static str| {
-        let ways = part.split("\n== ").skip(1).map(|way| way.split_once('\n').unwrap());
-        ways.filter(|(head, _)| !MISSING_WAYS.iter().any(|name| head.starts_with(name))).collect::<Vec<_>>()
+fn each_wait_method_uses_virtual_time_or_is_reported() {
+    let (supported, unsupported) = WAIT_METHODS.split_once("\n==== named\n").unwrap();
+    let parse_methods = |section: &'static str| {
+        let methods = section.split("\n== ").skip(1).map(|method| method.split_once('\n').unwrap());
+        methods
+            .filter(|(header, _)| !UNAVAILABLE_WAIT_METHODS.iter().any(|name| header.starts_with(name)))
+            .collect::<Vec<_>>()
     };
     // Each node of a lab waits in a way of its own.
-    let held: Vec<_> = ways(held).chunks(3).map(<[_]>::to_vec).collect();
-    let code = |way: &str| format!("    {}\n", way.replace('\n', "\n    "));
-    let wrong = each(&held, JOBS, |ways| {
-        let bodies = (1..)
-            .zip(ways)
-            .map(|(id, (_, way))| format!("if sys.argv[1] == '{id}' and __name__ == '__main__':\n{}", code(way)));
-        let printed = play(&format!("{HEAD}{}", bodies.collect::<String>()), "lab 3\nrun 8s", false);
+    let supported: Vec<_> = parse_methods(supported).chunks(3).map(<[_]>::to_vec).collect();
+    let indent = |method: &str| format!("    {}\n", method.replace('\n', "\n    "));
+    let failures = collect_failures(&supported, JOBS, |methods| {
+        let bodies = (1..).zip(methods).map(|(id, (_, method))| {
+            format!("if sys.argv[1] == '{id}' and __name__ == '__main__':\n{}", indent(method))
+        });
+        let output = play_story(&format!("{PRELUDE}{}", bodies.collect::<String>()), "lab 3\nrun 8s", false);
         // A loop and a second process need some more time.
-        let is_held = |id: usize| (0..=3).any(|later| printed.contains(&format!("node_{id} prints at 5.{later}")));
-        (!(1..=ways.len()).all(is_held)).then(|| format!("{ways:?}\n{printed}"))
+        let woke_on_time =
+            |id: usize| (0..=3).any(|tenths| output.contains(&format!("node_{id} prints at 5.{tenths}")));
+        (!(1..=methods.len()).all(woke_on_time)).then(|| format!("{methods:?}\n{output}"))
     });
-    assert!(wrong.is_empty() && held.len() > 10, "{}", wrong.join("\n"));
-    let wrong = each(&ways(named), JOBS, |(head, way)| {
-        let (_, why) = head.split_once(": ").unwrap();
-        let printed = play(&format!("{HEAD}{way}\n"), "lab 3\nrun 8s", false);
-        let is_named = printed.contains(&format!("Nothing was checked: node_1 {why}"));
-        (!is_named).then(|| format!("{head}\n{printed}"))
+    assert!(failures.is_empty() && supported.len() > 10, "{}", failures.join("\n"));
+    let failures = collect_failures(&parse_methods(unsupported), JOBS, |(header, method)| {
+        let (_, expected) = header.split_once(": ").unwrap();
+        let output = play_story(&format!("{PRELUDE}{method}\n"), "lab 3\nrun 8s", false);
+        let is_reported = output.contains(&format!("Nothing was checked: node_1 {expected}"));
+        (!is_reported).then(|| format!("{header}\n{output}"))
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-fn plays_again(nodes: &[Variant], times: usize, is_plain: bool) {
-    let wrong = each(nodes, JOBS, |node| {
-        let first = play(&node.code, STORY, is_plain);
+fn assert_deterministic(nodes: &[Variant], runs: usize, macos_mode: bool) {
+    let failures = collect_failures(nodes, JOBS, |node| {
+        let first = play_story(&node.code, STORY, macos_mode);
         assert!(first.contains(" story lab 3\n"), "{}: {first}", node.name);
-        (1..times).find_map(|_| {
-            let other = play(&node.code, STORY, is_plain);
-            let differ = first.lines().zip(other.lines()).find(|(one, other)| one != other);
-            (first != other).then(|| format!("{}: {differ:?}", node.name))
+        (1..runs).find_map(|_| {
+            let repeat = play_story(&node.code, STORY, macos_mode);
+            let first_difference = first.lines().zip(repeat.lines()).find(|(left, right)| left != right);
+            (first != repeat).then(|| format!("{}: {first_difference:?}", node.name))
         })
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-fn named(names: &[&str]) -> Vec<Variant> {
-    let all = variants().into_iter().chain([good("good")]);
+fn variants_named(names: &[&str]) -> Vec<Variant> {
+    let all = variants().into_iter().chain([correct_variant("good")]);
     let found: Vec<_> = all.filter(|node| names.contains(&node.name)).collect();
     assert_eq!(found.len(), names.len());
     found
@@ -117,30 +120,30 @@ fn named(names: &[&str]) -> Vec<Variant> {
 
 #[test]
 #[ignore = "needs python3"]
-fn the_same_story_gives_the_same_run() {
-    plays_again(&named(&["good"]), 2, false);
+fn story_gives_same_run_twice() {
+    assert_deterministic(&variants_named(&["good"]), 2, false);
 }
 
 #[test]
 #[ignore = "long, needs python3"]
-fn the_same_story_gives_the_same_run_with_many_nodes() {
-    let first = seed() as usize % EACH;
-    plays_again(&variants().into_iter().skip(first).step_by(EACH).collect::<Vec<_>>(), 2, false);
+fn story_gives_same_run_with_many_nodes() {
+    let offset = seed() as usize % VARIANT_STEP;
+    assert_deterministic(&variants().into_iter().skip(offset).step_by(VARIANT_STEP).collect::<Vec<_>>(), 2, false);
 }
 
 /// Without a fork after loading, and without Linux's own ways to wait for files.
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
-fn nodes_are_held_in_the_ways_of_macos_too() {
-    let nodes = named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
-    plays_again(&sample(nodes, 2, seed()), 2, true);
+fn story_gives_same_run_in_macos_mode() {
+    let nodes = variants_named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
+    assert_deterministic(&sample(nodes, 2, seed()), 2, true);
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_story_says_what_a_students_node_cannot_do() {
-    for (story, why) in [
+fn story_commands_work_or_report_error_with_python_nodes() {
+    for (story, expected) in [
         ("lab 3\nsnapshot 1", "line 2, \"snapshot 1\": not possible with Python nodes: they have no snapshots"),
         ("lab 3\nread 1", "no call for reading"),
         ("lab 5", "three nodes"),
@@ -151,23 +154,23 @@ fn a_story_says_what_a_students_node_cannot_do() {
         ("lab 3\nsee 1: is_leader() = True", "node_1 logged no matching line"),
         ("lab 3\nsee 1: has \"SET 5\"", "node_1 does not have \"SET 5\" in memory or in a file"),
     ] {
-        let printed = play(GOOD, story, false);
-        assert!(printed.contains(why), "{story}: {printed}");
+        let output = play_story(CORRECT_NODE, story, false);
+        assert!(output.contains(expected), "{story}: {output}");
     }
     // Of a node that the story plays, and of a vote that somebody asks for.
     let story = "lab 3\nplay 2 refuses\nplay 3 refuses\ntimer 1\ndeliver\nnever 1: is_leader() = True\nvote 1 7 3\nvote 1 7 2
 see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 votes\ntimer 1\ndeliver\ntimer 1\nsee 1: is_leader() = True";
-    let printed = play(GOOD, story, false);
-    assert!(printed.ends_with('\n') && !printed.contains("client: "), "{printed}");
+    let output = play_story(CORRECT_NODE, story, false);
+    assert!(output.ends_with('\n') && !output.contains("client: "), "{output}");
     // What the story's own node does accuses nobody.
-    let printed = play(GOOD, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
-    assert!(!printed.contains('✗'), "{printed}");
+    let output = play_story(CORRECT_NODE, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
+    assert!(!output.contains('✗'), "{output}");
 }
 
 /// Ways of Python that a student may use, each with what the node must print then.
 #[test]
 #[ignore = "needs python3"]
-fn what_python_allows_a_held_node_may_do() {
+fn python_features_work_in_virtual_time() {
     let server = "import sys, threading, time, socket
 from xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 server = SimpleXMLRPCServer(('0.0.0.0', 1234), logRequests=False)\nserver.register_function(lambda: 7, 'seven')
@@ -216,60 +219,60 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
             "node_1 prints it has ended",
         ),
     ];
-    let wrong = each(&cases, JOBS, |(code, prints)| {
-        let printed = play(&format!("{server}{code}\n"), "lab 3\nrun 4s", false);
-        (!printed.contains(prints)).then(|| format!("{code}\n{printed}"))
+    let failures = collect_failures(&cases, JOBS, |(code, expected)| {
+        let output = play_story(&format!("{server}{code}\n"), "lab 3\nrun 4s", false);
+        (!output.contains(expected)).then(|| format!("{code}\n{output}"))
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// Before Python 3.10, `except socket.timeout` does not catch the `TimeoutError` of the system, which has a number.
 #[test]
 #[ignore = "needs python3"]
-fn a_lost_message_raises_the_exception_of_a_real_socket() {
-    let prints =
+fn dropped_message_raises_socket_timeout() {
+    let handler =
         "            except OSError as error:\n                print(isinstance(error, socket.timeout), error)\n";
-    let code = GOOD.replace("import random", "import socket, random");
-    let code = code.replace("            except Exception:\n", prints);
-    let printed = play(&code, "lab 3\ntimer 1\ndrop 1->2", false);
-    assert!(printed.contains("node_1 prints True timed out\n"), "{printed}");
+    let code = CORRECT_NODE.replace("import random", "import socket, random");
+    let code = code.replace("            except Exception:\n", handler);
+    let output = play_story(&code, "lab 3\ntimer 1\ndrop 1->2", false);
+    assert!(output.contains("node_1 prints True timed out\n"), "{output}");
 }
 
 /// The count does not depend on the machine.
 #[test]
 #[ignore = "needs python3"]
-fn a_loop_that_only_waits_makes_few_passes() {
+fn busy_wait_loop_is_throttled() {
     // An attribute of a module does not count as a variable.
-    let head = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
+    let loop_start = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
-    let printed = play(&format!("{head}    scheduler.run()\n"), "lab 3\nrun 21s", false);
-    assert!(printed.contains("node_1 prints few"), "{printed}");
-    let printed = play(&format!("{head}    print('no such socket')\n"), "lab 3\nrun 21s", false);
-    assert!((400..1000).contains(&printed.matches("node_1 prints no such socket").count()));
+    let output = play_story(&format!("{loop_start}    scheduler.run()\n"), "lab 3\nrun 21s", false);
+    assert!(output.contains("node_1 prints few"), "{output}");
+    let output = play_story(&format!("{loop_start}    print('no such socket')\n"), "lab 3\nrun 21s", false);
+    assert!((400..1000).contains(&output.matches("node_1 prints no such socket").count()));
 }
 
 /// Its server looks for calls only now and then.
 #[test]
 #[ignore = "needs python3"]
-fn a_node_has_a_moment_to_answer() {
-    let polls = GOOD.replace(
+fn polling_server_gets_time_to_reply() {
+    let polling_node = CORRECT_NODE.replace(
         "        server.serve_forever()",
         "        server.timeout = 0\n        while True: server.handle_request(); time.sleep(0.05)",
     );
-    assert_ne!(polls, GOOD);
+    assert_ne!(polling_node, CORRECT_NODE);
     let story = "lab 3\ntimer 1\ndeliver\ntimer 1\ndeliver\nappend 1 \"SET 5\"\ndeliver\nsee 1: leads\nsee client: append \"SET 5\" ok
 vote 2 1 2";
-    let printed = play(&polls, story, false);
-    assert!(!printed.contains("\nclient: ") && !printed.contains('✗'), "{printed}");
+    let output = play_story(&polling_node, story, false);
+    assert!(!output.contains("\nclient: ") && !output.contains('✗'), "{output}");
 }
 
 /// A node that sends or prints without end, or has a thousand calls under way, ends the story and not the machine.
 #[test]
 #[ignore = "needs python3"]
-fn a_node_without_measure_meets_a_limit_that_is_named() {
-    let calls = "from threading import Thread\nfrom xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
+fn runaway_node_is_stopped_with_limit_error() {
+    let prelude = "from threading import Thread\nfrom xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=server.serve_forever).start()\ntime.sleep(1)\n";
-    for (body, why) in [
+    for (body, expected) in [
         ("while True: print('x' * 10000)", "more than 2 MB"),
         ("ServerProxy('http://node_2:1234').heartbeat('x' * 3000000)", "more than 2 MB"),
         (
@@ -277,8 +280,8 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
             "more than 1000 messages are in flight",
         ),
     ] {
-        let printed = play(&format!("{calls}{body}\n"), "lab 3\ntimer 1", false);
-        assert!(printed.contains(why), "{body}: {}", printed.lines().last().unwrap_or_default());
+        let output = play_story(&format!("{prelude}{body}\n"), "lab 3\ntimer 1", false);
+        assert!(output.contains(expected), "{body}: {}", output.lines().last().unwrap_or_default());
     }
 }
 
@@ -286,41 +289,42 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
-fn a_killed_client_leaves_no_python() {
+fn killed_client_leaves_no_python_process() {
     use std::time::{Duration, Instant};
     use std::{env, thread};
 
     use raft_lab::text::random::Random;
 
-    use super::exam;
+    use super::exam_command;
     use crate::common::sample::is_full;
 
     let seed = seed();
-    let mut random = Random::from_seed(seed);
-    let folder = TempDir::new();
-    let node = &named(&["second_process"])[0];
-    let file = folder.path().join("node_JaneDoe.py");
+    let mut rng = Random::from_seed(seed);
+    let dir = TempDir::new();
+    let node = &variants_named(&["second_process"])[0];
+    let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, &node.code).unwrap();
     let kills = env::var("KILLS").map_or(if is_full() { 40 } else { 10 }, |kills| kills.parse().unwrap());
     for kill in 0..kills {
-        let mut client = client();
-        client.arg("play").arg(&file).arg("-");
+        let mut command = client_command();
+        command.arg("play").arg(&file).arg("-");
         if kill % 2 == 1 {
-            client = exam();
-            client.arg(&file);
+            command = exam_command();
+            command.arg(&file);
         }
         // Such a variable goes on to Python, and so it marks all processes.
-        let client = client.env("LD_OF_THIS_TEST", seed.to_string()).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut client = client.stdin(Stdio::piped()).spawn().unwrap();
-        client.stdin.take().unwrap().write_all(format!("{STORY}\nrun 60s").as_bytes()).unwrap();
-        thread::sleep(Duration::from_millis(random.below(700)));
-        client.kill().unwrap();
-        client.wait().unwrap();
+        let command = command.env("LD_OF_THIS_TEST", seed.to_string()).stdout(Stdio::null()).stderr(Stdio::null());
+        let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(format!("{STORY}\nrun 60s").as_bytes()).unwrap();
+        thread::sleep(Duration::from_millis(rng.below(700)));
+        child.kill().unwrap();
+        child.wait().unwrap();
     }
-    let (began, find) = (Instant::now(), format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null"));
-    let left = || String::from_utf8(Command::new("sh").args(["-c", &find]).output().unwrap().stdout).unwrap();
-    while !left().is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(20), "still there: {}", left());
+    let (started_at, grep) =
+        (Instant::now(), format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null"));
+    let leftovers = || String::from_utf8(Command::new("sh").args(["-c", &grep]).output().unwrap().stdout).unwrap();
+    while !leftovers().is_empty() {
+        assert!(started_at.elapsed() < Duration::from_secs(20), "still there: {}", leftovers());
         thread::sleep(Duration::from_millis(100));
     }
 }

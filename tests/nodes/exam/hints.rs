@@ -2,23 +2,28 @@
 
 use std::fs;
 
-use super::{GOOD, Variant, changed, each, exam, good, judge, output, variant, venv_with};
+use super::{
+    CORRECT_NODE, Variant, apply_change, collect_failures, correct_variant, create_venv_with, exam_command, output,
+    run_exam, variant,
+};
 use crate::common::TempDir;
 use crate::common::played::text;
 
-fn good_with(name: &'static str, change: &str) -> Variant {
-    Variant { code: changed(GOOD, change, name), ..good(name) }
+fn correct_variant_with(name: &'static str, change: &str) -> Variant {
+    Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }
 }
 
 #[test]
 #[ignore = "long, needs python3"]
-fn the_report_names_the_cause() {
-    let heartbeat_with_term = good("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
-    let prints = "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
+fn report_names_cause_of_failure() {
+    let heartbeat_with_term =
+        correct_variant("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
+    let excessive_printing =
+        "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
     let cases = [
         (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
         (
-            good_with("late", "          server.register_instance(node)\n+         node.run()"),
+            correct_variant_with("late", "          server.register_instance(node)\n+         node.run()"),
             "starts",
             "Which thread calls",
         ),
@@ -30,30 +35,34 @@ fn the_report_names_the_cause() {
         (variant("followers_keep_nothing"), "same-log", "What does heartbeat() do with its entry?"),
         (variant("leader_keeps_nothing"), "same-log", "the leader's own log?"),
         (variant("second_replaces_first"), "same-log", "Does it replace the first at the leader"),
-        (Variant { code: heartbeat_with_term, ..good("term") }, "mid-round", "the lab's call is heartbeat(ENTRY)"),
+        (
+            Variant { code: heartbeat_with_term, ..correct_variant("term") },
+            "mid-round",
+            "the lab's call is heartbeat(ENTRY)",
+        ),
         (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab requires 1234"),
-        (good_with("prints", prints), "dead-leader", "the nodes print more than 50000 times"),
+        (correct_variant_with("prints", excessive_printing), "dead-leader", "the nodes print more than 50000 times"),
     ];
-    let wrong = each(&cases, 2, |(node, check, says)| {
-        let report = judge([node], &[check], "").report;
+    let failures = collect_failures(&cases, 2, |(node, check, expected)| {
+        let report = run_exam([node], &[check], "").report;
         // A line that a running node has printed proves nothing.
-        (!report.contains(says) || report.contains("prints: node ")).then(|| format!("not {says:?}:\n{report}"))
+        (!report.contains(expected) || report.contains("prints: node ")).then(|| format!("not {expected:?}:\n{report}"))
     });
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// A virtual environment has the package, so the file runs here, but not in the lab's container.
 #[test]
 #[ignore = "needs python3"]
-fn an_installed_package_is_named() {
+fn exam_warns_about_third_party_import() {
     let dir = TempDir::new();
-    let bin = venv_with(&dir, "colors.py", "");
+    let bin = create_venv_with(&dir, "colors.py", "");
     fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();
-    fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{GOOD}")).unwrap();
-    let mut exam = exam();
-    exam.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
-    let (judged, warning) =
-        (output(&mut exam), "it imports colors: the lab forbids modules that are not part of Python");
-    assert!(text(&judged.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{judged:?}");
-    assert!(text(&judged.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{judged:?}");
+    fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{CORRECT_NODE}")).unwrap();
+    let mut command = exam_command();
+    command.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
+    let (result, warning) =
+        (output(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
+    assert!(text(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
+    assert!(text(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
 }

@@ -5,14 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::cluster::Live;
-use super::held::{play, tell};
-use super::{client, output, venv_with};
+use super::cluster::StudentCluster;
+use super::held::{play_story, run_with_story};
+use super::{client_command, create_venv_with, output};
 use crate::common::TempDir;
 use crate::common::played::text;
 
 /// The start of each node. Only node_1 runs the rest.
-const HEAD: &str = "import _socket, errno, os, socket, sys, time
+const PRELUDE: &str = "import _socket, errno, os, socket, sys, time
 if sys.argv[1] != '1': time.sleep(99)
 def listen():
     listener = socket.socket(); listener.bind(('', 99)); listener.listen()
@@ -24,26 +24,26 @@ def call():
 
 #[track_caller]
 fn assert_prints(code: &str, line: &str) {
-    let printed = play(&format!("{HEAD}{code}\n"), "lab 3\nrun 4s", false);
-    assert!(printed.contains(&format!("node_1 prints {line}\n")), "{printed}");
+    let stdout = play_story(&format!("{PRELUDE}{code}\n"), "lab 3\nrun 4s", false);
+    assert!(stdout.contains(&format!("node_1 prints {line}\n")), "{stdout}");
 }
 
 /// Checks both a held node and one that runs in real time. The client gets these environment variables.
 #[track_caller]
-fn assert_both_print(code: &str, variables: &[(&str, &Path)], line: &str) {
-    let (dir, code) = (TempDir::new(), format!("{HEAD}{code}\n"));
+fn assert_prints_in_both_modes(code: &str, variables: &[(&str, &Path)], line: &str) {
+    let (dir, code) = (TempDir::new(), format!("{PRELUDE}{code}\n"));
     fs::write(dir.path().join("node.py"), &code).unwrap();
-    let mut client = client();
-    client.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
-    let played = tell(&mut client, "lab 3\nrun 1s");
-    assert!(text(&played.stdout).contains(&format!("node_1 prints {line}\n")), "{played:?}");
-    Live::launch(&code, variables).wait(1, &format!("node_1  | {line}"));
+    let mut command = client_command();
+    command.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
+    let result = run_with_story(&mut command, "lab 3\nrun 1s");
+    assert!(text(&result.stdout).contains(&format!("node_1 prints {line}\n")), "{result:?}");
+    StudentCluster::spawn(&code, variables).wait_for_lines(1, &format!("node_1  | {line}"));
 }
 
 /// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
 #[test]
 #[ignore = "needs python3"]
-fn a_connection_stays_open_until_it_is_accepted_and_no_longer() {
+fn connection_is_kept_open_only_until_accepted() {
     let code = "def inodes():
     for file in range(99):
         try: yield os.fstat(file).st_ino
@@ -80,7 +80,7 @@ _socket.socketpair = socketpair
 
 #[test]
 #[ignore = "needs python3"]
-fn a_burst_of_the_largest_datagrams_arrives_in_order() {
+fn burst_of_maximum_size_datagrams_arrives_in_order() {
     let code = "sock = socket.socket(type=socket.SOCK_DGRAM); sock.bind(('', 99)); sock.settimeout(1)
 sent = [bytes([number]) * size for number, size in enumerate([65507, 0, 3000] * 10)]
 for datagram in sent: sock.sendto(datagram, ('localhost', 99))
@@ -90,7 +90,7 @@ print([sock.recv(70000) for _ in sent] == sent)";
 
 #[test]
 #[ignore = "needs python3"]
-fn a_long_message_arrives_in_one_piece() {
+fn long_message_arrives_in_one_piece() {
     let code = "listener = listen()\ncall().send(bytes(60000))\nprint(len(listener.accept()[0].recv(70000)))";
     assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
 }
@@ -98,7 +98,7 @@ fn a_long_message_arrives_in_one_piece() {
 /// After the peer's last byte, macOS answers `SHUT_RD` and `SHUT_RDWR` with `ENOTCONN`.
 #[test]
 #[ignore = "needs python3"]
-fn a_connection_can_be_shut_down_after_its_peer() {
+fn shutdown_succeeds_after_peer_has_shut_down() {
     let code = "def shutdown(self, how):
     if how != socket.SHUT_WR: raise OSError(errno.ENOTCONN, 'Socket is not connected')
     _socket.socket.shutdown(self, how)
@@ -114,18 +114,18 @@ print(caller.recv(1))";
 /// Some builds of Python for macOS lack `select.poll`.
 #[test]
 #[ignore = "needs python3"]
-fn the_exam_loads_without_poll() {
+fn exam_modules_load_without_select_poll() {
     let code = "import select; vars(select).pop('poll', None); from held import node; node.load()";
     let mut python = Command::new("python3");
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
-    let loaded = output(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
-    assert!(loaded.status.success(), "{}", text(&loaded.stderr));
+    let result = output(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
+    assert!(result.status.success(), "{}", text(&result.stderr));
 }
 
 /// A shell on macOS has a soft limit of 256 open files.
 #[test]
 #[ignore = "needs python3"]
-fn a_node_may_keep_many_connections_open() {
+fn node_can_keep_many_connections_open() {
     let code = "listener = listen()
 print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for _ in range(100)]), 'are open')";
     assert_prints(code, "100 are open");
@@ -134,7 +134,7 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
 /// `select()` rejects file descriptors from 1024 on.
 #[test]
 #[ignore = "needs python3"]
-fn recv_waits_on_a_high_file_descriptor() {
+fn recv_waits_on_high_file_descriptor() {
     let code = "files = [open(os.devnull) for _ in range(1024)]
 listener, caller = listen(), call()
 try: caller.recv(1)
@@ -148,20 +148,25 @@ print(caller.recv(1))";
 #[ignore = "needs python3"]
 fn multiprocessing_forks_by_default() {
     let dir = TempDir::new();
-    let spawns = "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
-    let bin = venv_with(&dir, "macos.pth", spawns);
+    let default_to_spawn =
+        "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
+    let bin = create_venv_with(&dir, "macos.pth", default_to_spawn);
     // From Python 3.14 on, Linux does not fork by default either.
     let code = "import multiprocessing
 if sys.version_info >= (3, 14): multiprocessing.set_start_method('fork')
 multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)";
-    assert_both_print(code, &[("PATH", &bin)], "forked");
+    assert_prints_in_both_modes(code, &[("PATH", &bin)], "forked");
 }
 
 /// On macOS `urllib` asks the system for proxies if the environment has no such setting.
 #[test]
 #[ignore = "needs python3"]
 fn urllib_uses_no_proxy() {
-    assert_both_print("import urllib.request\nprint(urllib.request.getproxies_environment())", &[], "{'no': '*'}");
+    assert_prints_in_both_modes(
+        "import urllib.request\nprint(urllib.request.getproxies_environment())",
+        &[],
+        "{'no': '*'}",
+    );
 }
 
 /// On macOS `TMPDIR` is a long path through a symbolic link, and the path of a socket has at most 104 bytes.
@@ -169,39 +174,39 @@ fn urllib_uses_no_proxy() {
 #[ignore = "needs python3"]
 fn each_node_has_its_own_temporary_directory() {
     let dir = TempDir::new();
-    let (long, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
-    fs::create_dir(&long).unwrap();
-    assert!(output(Command::new("ln").arg("-s").args([&long, &link])).status.success());
+    let (target, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
+    fs::create_dir(&target).unwrap();
+    assert!(output(Command::new("ln").arg("-s").args([&target, &link])).status.success());
     let code = "import multiprocessing.connection, tempfile
 multiprocessing.connection.Listener().close()
 print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
-    assert_both_print(code, &[("TMPDIR", &link)], "its own: True");
+    assert_prints_in_both_modes(code, &[("TMPDIR", &link)], "its own: True");
 }
 
 /// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default.
 #[test]
 #[ignore = "needs python3"]
-fn a_node_in_real_time_can_send_the_largest_datagram() {
+fn real_time_node_can_send_maximum_size_datagram() {
     let code =
         "sock = socket.socket(type=socket.SOCK_DGRAM); sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 9216)
 sock.bind(('', 99)); sock.sendto(bytes(65507), ('localhost', 99))
 print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.recv(70000)))";
-    Live::launch(&format!("{HEAD}{code}"), &[]).wait(1, "node_1  | fits: True");
+    StudentCluster::spawn(&format!("{PRELUDE}{code}"), &[]).wait_for_lines(1, "node_1  | fits: True");
 }
 
 /// On macOS each node is a new Python, which must not compile the exam's modules again.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
-fn only_the_modules_of_the_exam_are_cached() {
+fn only_exam_modules_have_cached_bytecode() {
     let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
-    let printed = play(code, "lab 3", true);
-    assert!(printed.contains("node_1 prints True True\n"), "{printed}");
+    let stdout = play_story(code, "lab 3", true);
+    assert!(stdout.contains("node_1 prints True True\n"), "{stdout}");
 }
 
 /// Without `TZ` a node would use the machine's time zone, which on a laptop is rarely UTC.
 #[test]
 #[ignore = "needs python3"]
-fn a_held_node_lives_in_utc() {
+fn virtual_time_node_uses_utc() {
     assert_prints("print('TZ' in os.environ, time.strftime('%H:%M %Z'))", "True 08:00 UTC");
 }

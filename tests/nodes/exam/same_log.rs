@@ -1,16 +1,16 @@
 //! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
 
-use super::{GOOD, Variant, changed, good, judge, variant};
+use super::{CORRECT_NODE, Variant, apply_change, correct_variant, run_exam, variant};
 use crate::common::sample::{sample, seed};
 
 /// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
-const DROPS: [&str; 2] = [
+const DROP_STRING_CHANGES: [&str; 2] = [
     "-         self.beat('')                                       # the followers commit it too",
     "-             if self.pending and leader_entry != self.pending:\n+             if self.pending and not leader_entry:",
 ];
 
 /// The names of a correct node and of one that drops a string, what both define, and how they store a `text`.
-const LOGS: [(&str, &str, &str, &str); 9] = [
+const LOG_KINDS: [(&str, &str, &str, &str); 9] = [
     ("list", "list_drops", "LOG = []", "LOG.append(text)"),
     ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
     ("keys", "keys_drops", "LOG = {}", "LOG[text] = True"),
@@ -29,44 +29,49 @@ Thread(target=lambda: keep([]), daemon=True).start()",
     ),
 ];
 
-fn nodes_are_told_apart(logs: &[(&'static str, &'static str, &str, &str)]) {
-    let nodes = logs.iter().flat_map(|(keeps, drops, log, store)| {
-        let store = format!("{log}\ndef store(text):\n    {store}\nclass Node:");
-        let code = |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &store);
-        let dropping = DROPS.iter().fold(GOOD.to_string(), |code, change| changed(&code, change, drops));
-        [Variant { code: code(GOOD), ..good(keeps) }, Variant { code: code(&dropping), ..good(drops) }]
+fn assert_only_dropping_nodes_fail(log_kinds: &[(&'static str, &'static str, &str, &str)]) {
+    let nodes = log_kinds.iter().flat_map(|(correct_name, dropping_name, definition, store)| {
+        let store = format!("{definition}\ndef store(text):\n    {store}\nclass Node:");
+        let with_log_kind = |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &store);
+        let dropping = DROP_STRING_CHANGES
+            .iter()
+            .fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, dropping_name));
+        [
+            Variant { code: with_log_kind(CORRECT_NODE), ..correct_variant(correct_name) },
+            Variant { code: with_log_kind(&dropping), ..correct_variant(dropping_name) },
+        ]
     });
-    let verdicts = judge(&nodes.collect::<Vec<_>>(), &["same-log"], "");
-    for (keeps, drops, ..) in logs {
-        let words = [keeps, drops].map(|name| verdicts.word(name, "same-log"));
-        assert_eq!(words, ["ok", "FAIL"], "{keeps}: {}", verdicts.report);
+    let verdicts = run_exam(&nodes.collect::<Vec<_>>(), &["same-log"], "");
+    for (correct_name, dropping_name, ..) in log_kinds {
+        let actual = [correct_name, dropping_name].map(|name| verdicts.verdict(name, "same-log"));
+        assert_eq!(actual, ["ok", "FAIL"], "{correct_name}: {}", verdicts.report);
     }
     let question = "What happens to the pending entry when the second one arrives?";
-    assert_eq!(verdicts.report.matches(question).count(), logs.len(), "{}", verdicts.report);
+    assert_eq!(verdicts.report.matches(question).count(), log_kinds.len(), "{}", verdicts.report);
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn a_follower_that_drops_a_string_is_caught() {
-    nodes_are_told_apart(&LOGS[..1]);
+fn follower_that_drops_string_fails() {
+    assert_only_dropping_nodes_fail(&LOG_KINDS[..1]);
 }
 
 #[test]
 #[ignore = "long, needs python3"]
-fn a_string_is_found_in_each_kind_of_log() {
-    nodes_are_told_apart(&sample(LOGS[1..].to_vec(), 2, seed()));
+fn string_is_found_in_each_kind_of_log() {
+    assert_only_dropping_nodes_fail(&sample(LOG_KINDS[1..].to_vec(), 2, seed()));
 }
 
 /// The node loses a string only if no heartbeat comes between the two appends. Some of these timeouts make a heartbeat
 /// due at the moment when the check is ready to append.
 #[test]
 #[ignore = "needs python3"]
-fn the_verdict_does_not_depend_on_the_time_of_the_election() {
+fn verdict_does_not_depend_on_election_time() {
     let broken = variant("second_replaces_first");
     let nodes = [("early", 6.94), ("exact", 6.98), ("late", 7.02)].map(|(name, timeout)| {
         let code = broken.code.replace("random.uniform(*ELECTION_TIMEOUT)", &format!("{timeout} + (self.id < 3)"));
         Variant { code, name, ..broken.clone() }
     });
-    let verdicts = judge(&nodes, &["same-log"], "");
-    assert_eq!(verdicts.with("FAIL").len(), nodes.len(), "{}", verdicts.report);
+    let verdicts = run_exam(&nodes, &["same-log"], "");
+    assert_eq!(verdicts.checks_with("FAIL").len(), nodes.len(), "{}", verdicts.report);
 }

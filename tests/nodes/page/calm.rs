@@ -4,7 +4,7 @@ use super::*;
 
 /// Notes where all is that can be clicked, but for the lines and the logs, which go on by themselves. Returns what has
 /// moved since.
-const MOVED: &str = "return new Promise(done => setTimeout(() => {
+const FIND_MOVED_CONTROLS: &str = "return new Promise(done => setTimeout(() => {
     const found = [...document.querySelectorAll('button, a, input, select, [role=button]')]
         .filter(at => at.getClientRects().length && !at.closest('#ladder, #logs'))
         .map(at => {
@@ -19,84 +19,85 @@ const MOVED: &str = "return new Promise(done => setTimeout(() => {
 }, 200))";
 
 #[track_caller]
-fn nothing_has_moved(browser: &Browser, since: &str) {
+fn assert_no_control_moved(browser: &Browser, situation: &str) {
     for (width, height) in [(390, 740), (853, 480), (1280, 720)] {
         browser.size(width, height);
         browser.wait(&format!("innerWidth === {width}"));
         for tab in ["do", "break"] {
             browser.run(&format!("document.getElementById('tab-{tab}').click()"));
-            assert_eq!(browser.run(MOVED), "", "{since}");
+            assert_eq!(browser.run(FIND_MOVED_CONTROLS), "", "{situation}");
         }
     }
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn nothing_that_can_be_clicked_moves_by_itself() {
+fn controls_keep_their_position_when_state_changes() {
     let browser = Browser::start();
     let mut lab = Lab::start_with(5, &CALM);
     lab.wait_for_leader();
     let web = Web::start(&lab, &[]);
-    let cable = Cable::to(web.address(1));
-    browser.open(&cable.url("/"));
+    let proxy = Cable::to(web.address(1));
+    browser.open(&proxy.url("/"));
     browser.wait("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
     click(&browser, "node_2: ");
-    nothing_has_moved(&browser, "the first look");
+    assert_no_control_moved(&browser, "the first look");
     assert!(browser.value("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
 
     browser
         .run("[...document.querySelectorAll('#pane-break button')].find(b => b.textContent === 'Partition').click()");
     browser.wait("document.querySelector('#outcome').textContent.startsWith('Choose the nodes')");
-    nothing_has_moved(&browser, "a message");
+    assert_no_control_moved(&browser, "a message");
     for text in ["a", "b", "a long string that does not fit in its place, wherever that may be"] {
-        send(&browser, text);
+        submit_string(&browser, text);
     }
     browser.wait("document.querySelectorAll('.sends .ok').length === 3");
-    nothing_has_moved(&browser, "three strings");
+    assert_no_control_moved(&browser, "three strings");
     click(&browser, "node_2: ");
     for node in [4, 2, 5] {
         lab.kill(node);
         browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
-        nothing_has_moved(&browser, "a node is down");
+        assert_no_control_moved(&browser, "a node is down");
     }
-    send(&browser, "waits");
-    browser.wait(&says("Only 2 of 5 nodes are up."));
-    nothing_has_moved(&browser, "no majority");
-    cable.cut();
+    submit_string(&browser, "waits");
+    browser.wait(&caption_contains("Only 2 of 5 nodes are up."));
+    assert_no_control_moved(&browser, "no majority");
+    proxy.cut();
     browser.wait("!document.querySelector('#alert').hidden");
-    nothing_has_moved(&browser, "no news");
+    assert_no_control_moved(&browser, "no news");
 }
 
 /// The lines move by themselves, but not under a pointer that moves: what it aims at would be gone.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn lines_and_entries_wait_while_somebody_aims_at_them() {
+fn lines_and_entries_freeze_while_pointer_moves_over_them() {
     let (_lab, _web, browser) = open_page();
-    send(&browser, "before");
-    browser.wait(&committed("before", 3));
+    submit_string(&browser, "before");
+    browser.wait(&is_committed_on("before", 3));
     browser.run(
         "const boxes = [...document.querySelectorAll('#ladder, #logs')];
          Page.aim = setInterval(() => boxes.forEach(box => box.dispatchEvent(new Event('pointermove'))), 50);
          return new Promise(done => setTimeout(done, 200))",
     );
-    let top = browser.value("document.querySelector('#ladder').scrollTop");
-    send(&browser, "meanwhile");
+    let scroll_top = browser.value("document.querySelector('#ladder').scrollTop");
+    submit_string(&browser, "meanwhile");
     browser.wait("document.querySelectorAll('.sends .ok').length === 2");
-    assert_eq!(browser.value(&committed("meanwhile", 0)), "true");
-    assert_eq!(browser.value("document.querySelector('#ladder').scrollTop"), top);
+    assert_eq!(browser.value(&is_committed_on("meanwhile", 0)), "true");
+    assert_eq!(browser.value("document.querySelector('#ladder').scrollTop"), scroll_top);
     browser.run("clearInterval(Page.aim)");
-    browser.wait(&committed("meanwhile", 3));
-    browser.wait(&format!("document.querySelector('#ladder').scrollTop > {top}"));
+    browser.wait(&is_committed_on("meanwhile", 3));
+    browser.wait(&format!("document.querySelector('#ladder').scrollTop > {scroll_top}"));
 }
 
 /// Chromium cancels all requests when a container starts or stops (`ERR_NETWORK_CHANGED`).
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
+fn page_reports_and_retries_failed_requests() {
     let (_lab, web, browser) = open_page();
-    let files = "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
-    assert_eq!(browser.value(files), "2");
-    for (blocked, page) in [
+    let loaded_file_count =
+        "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
+    assert_eq!(browser.value(loaded_file_count), "2");
+    for (blocked, path) in [
         (&["*/page.js*"][..], "/"),
         (&["*/page.css*"], "/"),
         (&["*/page.js*", "*/page.css*"], "/"),
@@ -105,7 +106,7 @@ fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
     ] {
         browser.open("about:blank");
         browser.block(blocked);
-        browser.open(&web.url(1, page));
+        browser.open(&web.url(1, path));
         browser.wait("/tries again|Reconnecting/.test(document.body.innerText)");
         browser.block(&[]);
         browser
@@ -115,7 +116,7 @@ fn if_a_file_or_the_news_does_not_come_the_page_says_so_and_tries_again() {
 }
 
 /// Passes each piece of news through `change`.
-const NEWS: &str = "const real = fetch;
+const INTERCEPT_UPDATES: &str = "const real = fetch;
     globalThis.fetch = async (...given) => {
         const answer = await real(...given);
         if (given[0] !== 'page/news') return answer;
@@ -125,37 +126,38 @@ const NEWS: &str = "const real = fetch;
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn news_that_fail_are_named_and_the_page_goes_on() {
+fn page_reports_malformed_update_and_continues() {
     let browser = Browser::start();
-    browser.run_first(&format!("{NEWS} globalThis.change = news => news;"));
+    browser.run_first(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
     let lab = Lab::start_with(3, &CALM);
     lab.wait_for_leader();
     let web = Web::start(&lab, &[]);
     browser.open(&web.url(1, "/"));
     browser.wait("Page.fold.leader(Page.run.state()) && document.querySelector('#mode').textContent === 'live'");
-    let line =
+    let malformed_line =
         "{ at: Page.run.tape.head.at, node: 1, term: 1, role: 'LEADER', kind: 'append', raw: 'a line of tomorrow' }";
-    for (wrong, shown) in [
+    for (malformed_member, expected) in [
         ("verdict: '{'".to_string(), "true"),
-        (format!("lines: [{line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
+        (format!("lines: [{malformed_line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
     ] {
         browser.run("document.querySelector('#alert').textContent = ''");
-        browser.run(&format!("change = news => {{ change = later => later; return {{ ...news, {wrong} }} }}"));
+        browser
+            .run(&format!("change = news => {{ change = later => later; return {{ ...news, {malformed_member} }} }}"));
         browser.wait("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
-        browser.wait(shown);
-        let text = format!("after {}", &wrong[..5]);
-        send(&browser, &text);
-        browser.wait(&committed(&text, 3));
+        browser.wait(expected);
+        let text = format!("after {}", &malformed_member[..5]);
+        submit_string(&browser, &text);
+        browser.wait(&is_committed_on(&text, 3));
     }
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn a_link_to_a_moment_opens_there_once_its_lines_have_come_or_says_that_they_are_not_here() {
+fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let browser = Browser::start();
     // The second half comes when the test says so.
     browser.run_first(&format!(
-        "{NEWS} let rest = null;
+        "{INTERCEPT_UPDATES} let rest = null;
          globalThis.change = async news => {{
              if (!rest) {{
                  rest = news.lines.splice(100);
@@ -165,14 +167,14 @@ fn a_link_to_a_moment_opens_there_once_its_lines_have_come_or_says_that_they_are
              return {{ ...news, lines: rest }};
          }}"
     ));
-    let folder = TempDir::new();
-    let log = folder.path().join("run.log");
+    let dir = TempDir::new();
+    let log = dir.path().join("run.log");
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
-    let (_replay, url) = Client::replay(&log);
-    let mode = |words: &str| format!("document.querySelector('#mode').textContent === '{words}'");
-    let (last, entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
-    for (moment, meanwhile, opens) in [
-        (last, "", "Page.run.view.focus?.raw.startsWith('07:52:38.170 node_3')"),
+    let (_replay, url) = ClientProcess::replay(&log);
+    let mode_is = |text: &str| format!("document.querySelector('#mode').textContent === '{text}'");
+    let (last_moment, first_entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
+    for (moment, user_action, expected) in [
+        (last_moment, "", "Page.run.view.focus?.raw.startsWith('07:52:38.170 node_3')"),
         // Two lines of a node in one millisecond.
         (
             "07:52:35.159&node=3&line=2",
@@ -186,28 +188,28 @@ fn a_link_to_a_moment_opens_there_once_its_lines_have_come_or_says_that_they_are
         ),
         // Who looks elsewhere meanwhile stays there.
         (
-            last,
+            last_moment,
             "scrub.value = 9; scrub.dispatchEvent(new Event('input'))",
             "Page.run.view.focus === Page.run.tape.lines[9]",
         ),
-        (last, &format!("{entry}.click()"), "Page.run.view.entry && !Page.run.view.focus"),
+        (last_moment, &format!("{first_entry}.click()"), "Page.run.view.entry && !Page.run.view.focus"),
     ] {
         browser.open("about:blank");
         browser.open(&format!("{url}#t={moment}"));
-        browser.wait(&format!("Page.run.tape.lines.length === 100 && {}", mode("catching up")));
+        browser.wait(&format!("Page.run.tape.lines.length === 100 && {}", mode_is("catching up")));
         assert_eq!(browser.value("Boolean(Page.run.view.focus || document.querySelector('.missing'))"), "false");
-        browser.wait(entry);
-        browser.run(&format!("{meanwhile}; goesOn = true"));
-        browser.wait(&format!("{} && {opens}", mode("replay")));
+        browser.wait(first_entry);
+        browser.run(&format!("{user_action}; goesOn = true"));
+        browser.wait(&format!("{} && {expected}", mode_is("replay")));
     }
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
+fn notices_survive_updates_and_new_run_is_shown_live() {
     let browser = Browser::start();
-    browser.run_first(&format!("{NEWS} globalThis.change = news => news;"));
+    browser.run_first(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
     let mut lab = Lab::start_with(3, &CALM);
     let leader = lab.wait_for_leader();
     let web = Web::start(&lab, &[]);
@@ -217,12 +219,12 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
     browser.run(
         "document.querySelector('.keys input').value = 'k'; document.querySelector('.keys [type=button]').click()",
     );
-    let answer = "document.querySelector('#outcome').textContent.startsWith('no such key')";
-    browser.wait(answer);
-    let node = leader % 3 + 1;
-    lab.kill(node);
-    browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
-    assert_eq!(browser.value(answer), "true");
+    let shows_read_result = "document.querySelector('#outcome').textContent.startsWith('no such key')";
+    browser.wait(shows_read_result);
+    let follower = leader % 3 + 1;
+    lab.kill(follower);
+    browser.wait(&format!("document.querySelector('.down[data-node=\"{follower}\"]')"));
+    assert_eq!(browser.value(shows_read_result), "true");
     assert_eq!(browser.value("Page.missed.isConnected"), "true");
     browser.run("document.querySelector('#live').click()");
     browser.wait("!document.querySelector('#detail .missing') && document.querySelector('#live').disabled");
@@ -231,7 +233,7 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
     browser.wait("location.hash.startsWith('#t=')");
     browser.run("change = news => { change = later => later; return { ...news, resumed: false }; }");
     browser.wait("Page.run.view.pos === null && location.hash === ''");
-    (0..5).for_each(|number| send(&browser, &format!("string {number}")));
+    (0..5).for_each(|number| submit_string(&browser, &format!("string {number}")));
     browser.wait("document.querySelectorAll('.sends .ok').length === 3");
     browser.wait(
         "(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(document.querySelector('#ladder'))",
@@ -241,7 +243,7 @@ fn what_the_page_says_stays_while_it_is_so_and_a_new_run_is_shown_live() {
 /// Safari throws at more than 100 changes of the address in 30 s.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
+fn url_updates_respect_browser_rate_limit() {
     let browser = Browser::start();
     browser.run_first(
         "globalThis.left = 100;
@@ -253,10 +255,10 @@ fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
              };
          }",
     );
-    let folder = TempDir::new();
-    let log = folder.path().join("run.log");
+    let dir = TempDir::new();
+    let log = dir.path().join("run.log");
     fs::write(&log, include_str!("../logs/loopback.log")).unwrap();
-    let (_replay, url) = Client::replay(&log);
+    let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
     browser.wait("Page.run.tape.rows.length > 150 && document.querySelector('#ladder tbody tr')");
     browser.press(&LEFT.repeat(130));
@@ -271,38 +273,39 @@ fn a_held_arrow_key_moves_the_page_and_its_address_follows_in_peace() {
     browser.wait("document.querySelectorAll('.message').length === 2");
     browser.run("left = 100");
     browser.wait("location.hash === '#story.lab.3..timer.1'");
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn strings_from_right_to_left_keep_their_order_and_no_translator_touches_a_line() {
+fn log_lines_keep_rtl_string_order_and_are_not_translated() {
     let browser = Browser::start();
-    let folder = TempDir::new();
-    let (log, page) = (folder.path().join("run.log"), folder.path().join("run.html"));
-    let strings = "put \"k\" \"אלף\" \"בית\"";
-    fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", strings)).unwrap();
-    let arguments = ["columns", log.to_str().unwrap(), "--html", page.to_str().unwrap()];
+    let dir = TempDir::new();
+    let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
+    let command = "put \"k\" \"אלף\" \"בית\"";
+    fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", command)).unwrap();
+    let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
     assert!(Command::new(program("client")).args(arguments).output().unwrap().status.success());
-    let without_scripts = fs::read_to_string(&page).unwrap();
-    assert!(without_scripts.contains("put <bdi>\"k\"</bdi> <bdi>\"אלף\"</bdi> <bdi>\"בית\"</bdi>\n"));
+    let html = fs::read_to_string(&html_file).unwrap();
+    assert!(html.contains("put <bdi>\"k\"</bdi> <bdi>\"אלף\"</bdi> <bdi>\"בית\"</bdi>\n"));
 
-    browser.open(&format!("file://{}", page.display()));
+    browser.open(&format!("file://{}", html_file.display()));
     browser.wait("document.querySelector('#ladder thead th')?.textContent === 'time (UTC)'");
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.startsWith('put')))");
-    for place in ["#ladder .focus .text", "#detail .raw", "#detail .cause"] {
-        browser.wait(&format!("document.querySelector('{place}')"));
-        let strings = format!("[...document.querySelectorAll('{place}')][0].querySelectorAll('bdi')");
-        let order = format!(
+    for selector in ["#ladder .focus .text", "#detail .raw", "#detail .cause"] {
+        browser.wait(&format!("document.querySelector('{selector}')"));
+        let strings = format!("[...document.querySelectorAll('{selector}')][0].querySelectorAll('bdi')");
+        let visual_order = format!(
             "[...{strings}].filter(s => s.textContent[0] === '\"').map(s => [s.getBoundingClientRect().left, s.textContent]).sort((a, b) => a[0] - b[0]).map(s => s[1]).join(' ')"
         );
-        assert_eq!(browser.value(&order), "\"k\" \"אלף\" \"בית\"", "{place}");
+        assert_eq!(browser.value(&visual_order), "\"k\" \"אלף\" \"בית\"", "{selector}");
         assert_eq!(
-            browser.value(&format!("Boolean(document.querySelector('{place}').closest('[translate=no].notranslate'))")),
+            browser
+                .value(&format!("Boolean(document.querySelector('{selector}').closest('[translate=no].notranslate'))")),
             "true"
         );
     }
     // What a person copies is the line.
     assert_eq!(browser.value("document.querySelector('#detail .raw').textContent === Page.run.view.focus.raw"), "true");
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }

@@ -5,7 +5,7 @@ use crate::common::sample::{sample, seed};
 
 /// What is not whole on the first screen: the ring, the sentence, the log of each node, and each text and each button of the
 /// story.
-const CUT: &str = "(() => {
+const LAYOUT_PROBLEMS: &str = "(() => {
     const box = (at) => at.getBoundingClientRect();
     const [top, bottom] = [box(document.querySelector('header')).bottom, box(document.querySelector('footer')).top];
     const seen = ({ left, right, ...at }) => left >= 0 && right <= innerWidth && at.top >= top && at.bottom <= bottom;
@@ -19,7 +19,7 @@ const CUT: &str = "(() => {
 })()";
 
 /// Goes on to the next words, or else to the end; a question gets its longest answer. False: the story is at its end.
-pub const NEXT: &str = "
+pub const GO_TO_NEXT_STOP: &str = "
     const answers = [...document.querySelectorAll('#story .buttons button')];
     answers.sort((a, b) => b.textContent.length - a.textContent.length)[0]?.click();
     const { lines } = Page.run.tape;
@@ -30,9 +30,9 @@ pub const NEXT: &str = "
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_story() {
+fn stories_fit_projector_screen_at_each_stop() {
     let browser = Browser::start();
-    let (_client, url) = Client::start(&["play", "--http-base", &free_port().to_string()]);
+    let (_client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait("document.querySelector('#menu a')");
     let stories =
@@ -46,8 +46,8 @@ fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_stor
             browser.run(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
             browser.wait("Page.run.tape.lines[0] !== Page.first");
             for stop in 0.. {
-                assert_eq!(browser.value(CUT), "", "{story}, stop {stop}, at {width} x {height}");
-                if browser.run(NEXT) == "false" {
+                assert_eq!(browser.value(LAYOUT_PROBLEMS), "", "{story}, stop {stop}, at {width} x {height}");
+                if browser.run(GO_TO_NEXT_STOP) == "false" {
                     break;
                 }
             }
@@ -57,8 +57,8 @@ fn in_a_hall_the_ring_is_large_and_the_words_are_whole_at_each_stop_of_each_stor
     browser.size(640, 360);
     browser.run("location.hash = '#figure8'");
     browser.wait("Page.run.state().nodes.length === 5");
-    while browser.run(NEXT) == "true" {
-        assert!(!browser.value(CUT).contains("node_"), "{}", browser.value(CUT));
+    while browser.run(GO_TO_NEXT_STOP) == "true" {
+        assert!(!browser.value(LAYOUT_PROBLEMS).contains("node_"), "{}", browser.value(LAYOUT_PROBLEMS));
     }
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }

@@ -1,11 +1,11 @@
 //! The page of a student's own nodes: its lines are calls.
 
-use super::play::{STORY, signs};
+use super::play::{STORY_TEXT, message_symbols_are};
 use super::*;
 use crate::common::installed::require;
 
 /// A string that only node_2 takes, and node_2 votes for two candidates. `line(node, text, members)` is a line.
-const RUN: &str = r#"
+const FAULTY_RUN: &str = r#"
     const [terms, roles] = [{}, {}];
     let at = 27000000;
     const line = (node, text, { term = terms[node] || 0, role = roles[node] || 'FOLLOWER', ...members }) => {
@@ -36,94 +36,95 @@ const RUN: &str = r#"
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn calls_show_who_took_a_string_and_a_mistake_comes_with_a_question() {
+fn page_shows_accepted_strings_and_hint_for_violation() {
     let browser = Browser::start();
-    let folder = TempDir::new();
-    let (log, page) = (folder.path().join("run.log"), folder.path().join("run.html"));
+    let dir = TempDir::new();
+    let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
-    let (_replay, url) = Client::replay(&log);
+    let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
     browser.wait("Page.run.tape.lines.length > 10");
-    browser.run(&format!("{RUN} Page.keep.saved(lines, verdict).then(text => {{ Page.file = text; }})"));
+    browser.run(&format!("{FAULTY_RUN} Page.keep.saved(lines, verdict).then(text => {{ Page.file = text; }})"));
     browser.wait("Page.file");
-    fs::write(&page, browser.value("Page.file")).unwrap();
+    fs::write(&html_file, browser.value("Page.file")).unwrap();
 
-    browser.open(&format!("file://{}", page.display()));
+    browser.open(&format!("file://{}", html_file.display()));
     browser.wait("document.querySelector('#ladder tr.broken.focus')");
     let rows = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
     // node_1 has started again since the first string.
-    let table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
-    assert_eq!(browser.value(rows), table);
-    let dead = "(state => { for (const line of Page.run.tape.lines) {
+    let expected_table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
+    assert_eq!(browser.value(rows), expected_table);
+    let is_up_after_fault = "(state => { for (const line of Page.run.tape.lines) {
         Page.fold.apply(state, line); if (line.does === 'heal') return state.nodes[0].up; } })(Page.fold.empty(3))";
-    assert_eq!(browser.value(dead), "false", "a fault does not start a node");
-    let marked = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
-    assert_eq!(browser.value(marked), "True,True");
+    assert_eq!(browser.value(is_up_after_fault), "false", "a fault does not start a node");
+    let flagged_rows = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
+    assert_eq!(browser.value(flagged_rows), "True,True");
     let detail = browser.value("document.querySelector('#detail').innerText");
     assert!(detail.contains("It contradicts node_2: votes for node_1") && !detail.contains("its one vote"), "{detail}");
     for (width, height) in [(1280, 800), (1060, 600), (390, 800)] {
         browser.size(width, height);
         browser.wait(&format!("innerWidth === {width}"));
-        let inside =
+        let is_question_visible =
             "(box => { const [q, b] = [box.querySelector('.question'), box].map(at => at.getBoundingClientRect());
             return q.height > 0 && q.top >= b.top && q.bottom <= b.bottom + 1; })(document.querySelector('#verdict'))";
-        assert_eq!(browser.value(inside), "true", "the question is cut off at {width}");
+        assert_eq!(browser.value(is_question_visible), "true", "the question is cut off at {width}");
     }
     browser.run("document.querySelector('#verdict button').click()");
     browser.wait("Page.run.view.focus?.raw.endsWith('votes for node_1')");
-    is_readable(&browser);
-    is_clean(&browser);
+    assert_readable_contrast(&browser);
+    assert_no_page_errors(&browser);
 }
 
 /// The student's file as three nodes whose time stands still.
 #[test]
 #[ignore = "needs chromedriver and python3"]
-fn a_students_own_node_is_moved_by_hand_and_plays_again_when_it_is_saved() {
+fn student_node_can_be_stepped_and_reruns_on_save() {
     require("python3");
     let browser = Browser::start();
-    let good = include_str!("../exam/good.py");
-    let folder = TempDir::new();
-    let file = folder.path().join("node_JaneDoe.py");
-    fs::write(&file, good).unwrap();
-    let (_client, url) = Client::start(&["play", &file.display().to_string(), "--http-base", &free_port().to_string()]);
+    let correct_node = include_str!("../exam/good.py");
+    let dir = TempDir::new();
+    let file = dir.path().join("node_JaneDoe.py");
+    fs::write(&file, correct_node).unwrap();
+    let (_client, url) =
+        ClientProcess::start(&["play", &file.display().to_string(), "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait("document.querySelector('#about').textContent === 'node_JaneDoe.py'");
-    let rows = |words: &str| {
-        format!("[...document.querySelectorAll('#ladder .text')].some(row => row.textContent === \"{words}\")")
+    let has_row = |text: &str| {
+        format!("[...document.querySelectorAll('#ladder .text')].some(row => row.textContent === \"{text}\")")
     };
     click(&browser, "Time out node_1");
-    browser.wait(&signs("??"));
-    browser.wait(&rows("request_vote(1, 1)"));
+    browser.wait(&message_symbols_are("??"));
+    browser.wait(&has_row("request_vote(1, 1)"));
     click(&browser, "node_1 to node_2");
-    browser.wait(&signs("?✓"));
+    browser.wait(&message_symbols_are("?✓"));
     click(&browser, "Deliver all");
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     assert!(browser.value("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
-    browser.wait(&says("node_1 was elected leader of term 1"));
+    browser.wait(&caption_contains("node_1 was elected leader of term 1"));
     // The same story, on a text that votes for nobody.
-    let refuses = good.replace("        return granted", "        return False");
-    assert_ne!(refuses, good);
-    fs::write(&file, refuses).unwrap();
+    let never_votes = correct_node.replace("        return granted", "        return False");
+    assert_ne!(never_votes, correct_node);
+    fs::write(&file, never_votes).unwrap();
     browser.wait("!Page.fold.leader(Page.run.state())");
-    browser.wait(&rows("False"));
+    browser.wait(&has_row("False"));
     // A text that does not start changes nothing but the words.
-    fs::write(&file, good.replace("def run(self):", "def run(self:")).unwrap();
-    browser.wait(&format!("{STORY}.includes('node_JaneDoe.py does not start: SyntaxError (line ')"));
-    browser.wait(&rows("False"));
-    fs::write(&file, good).unwrap();
+    fs::write(&file, correct_node.replace("def run(self):", "def run(self:")).unwrap();
+    browser.wait(&format!("{STORY_TEXT}.includes('node_JaneDoe.py does not start: SyntaxError (line ')"));
+    browser.wait(&has_row("False"));
+    fs::write(&file, correct_node).unwrap();
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     // A link of somebody else, whatever its port.
     browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
-    browser.wait(&format!("{STORY}.includes('when two nodes start an election in the same term')"));
+    browser.wait(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
     browser.run("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
-    browser.wait(&says("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
+    browser.wait(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
     // A story of the exam opens where it is wrong.
-    let twice = good.replace("        return granted", "        return True");
-    assert_ne!(twice, good);
-    fs::write(&file, twice).unwrap();
+    let always_votes = correct_node.replace("        return granted", "        return True");
+    assert_ne!(always_votes, correct_node);
+    fs::write(&file, always_votes).unwrap();
     browser.run("location.hash = 'story.lab.3..vote.1.5.2..vote.1.5.3..run.3s'");
     browser.wait("Page.run.view.focus?.raw.endsWith(' request_vote(5, 3) = True')");
-    is_readable(&browser);
-    is_clean(&browser);
+    assert_readable_contrast(&browser);
+    assert_no_page_errors(&browser);
 }

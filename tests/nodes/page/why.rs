@@ -8,8 +8,8 @@ use raft_lab::types::{Command as EntryCommand, Entry, Persistent, Role};
 use super::*;
 use crate::common::web::json::Json;
 
-const STORIES: u64 = 75;
-const COMMANDS: usize = 40;
+const STORY_COUNT: u64 = 75;
+const COMMANDS_PER_STORY: usize = 40;
 
 /// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
 const OPENINGS: [&str; 16] = [
@@ -37,43 +37,47 @@ const OPENINGS: [&str; 16] = [
 ];
 
 /// Returns a random command, which may be impossible at this point of the story.
-fn random_command(random: &mut Random, cluster: &Inspector, number: usize) -> String {
+fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> String {
     let size = cluster.nodes().count() as u64;
-    let (a, b) = (1 + random.below(size), 1 + random.below(size));
-    let leaders = cluster.nodes().zip(1..).filter(|((raft, _), _)| raft.is_some_and(|it| it.role() == Role::Leader));
-    let leader = leaders.last().map_or(a, |(_, id)| id);
-    match random.below(26) {
-        0..=3 => format!("timer {a}"),
+    let (node, peer) = (1 + rng.below(size), 1 + rng.below(size));
+    let leaders =
+        cluster.nodes().zip(1..).filter(|((raft, _), _)| raft.is_some_and(|node| node.role() == Role::Leader));
+    let leader = leaders.last().map_or(node, |(_, id)| id);
+    match rng.below(26) {
+        0..=3 => format!("timer {node}"),
         4..=6 => "deliver".to_string(),
-        7..=8 => format!("deliver {a}->*"),
-        9..=10 => format!("deliver *->{a}"),
+        7..=8 => format!("deliver {node}->*"),
+        9..=10 => format!("deliver *->{node}"),
         11 => format!("deliver {leader}->*"),
-        12 => format!("drop {a}->*"),
+        12 => format!("drop {node}->*"),
         13..=15 => format!("append {leader} \"s{number}\""),
-        16 => format!("append {a} \"s{number}\""),
-        17 => format!("crash {}", if random.one_in(2) { a } else { leader }),
+        16 => format!("append {node} \"s{number}\""),
+        17 => format!("crash {}", if rng.one_in(2) { node } else { leader }),
         // A restart that fails would still advance the clock.
-        18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == a && raft.is_none()) => format!("restart {a}"),
+        18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == node && raft.is_none()) => {
+            format!("restart {node}")
+        }
         18..=19 => "deliver".to_string(),
-        20 => format!("cut {a}->{b}"),
-        21 => [format!("cut {leader}->* *->{leader}"), format!("cut *->{leader}")][random.below(2) as usize].clone(),
+        20 => format!("cut {node}->{peer}"),
+        21 => [format!("cut {leader}->* *->{leader}"), format!("cut *->{leader}")][rng.below(2) as usize].clone(),
         22 => "heal".to_string(),
-        23 => [format!("snapshot {a}"), format!("duplicate {a}->*")][random.below(2) as usize].clone(),
-        _ => format!("run {}s", 1 + random.below(9)),
+        23 => [format!("snapshot {node}"), format!("duplicate {node}->*")][rng.below(2) as usize].clone(),
+        _ => format!("run {}s", 1 + rng.below(9)),
     }
 }
 
 /// Returns a node's real state as a JavaScript object.
 fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
-    let entry = |Entry { id, command, .. }: &Entry| match command {
+    let entry_json = |Entry { id, command, .. }: &Entry| match command {
         EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
         _ => format!("{{i: {}, t: {}, w: 'no-op'}}", id.index, id.term),
     };
-    let log = disk.entries.iter().map(entry).collect::<Vec<_>>().join(", ");
-    let memory = raft.map_or("up: false".to_string(), |raft| {
+    let log = disk.entries.iter().map(entry_json).collect::<Vec<_>>().join(", ");
+    let volatile_state = raft.map_or("up: false".to_string(), |raft| {
         // No method returns the votes of a candidate, but `Debug` shows them: `ballots: {NodeId(1): true, …}`.
         let debug = format!("{raft:?}");
-        let ballots = debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |it| it.0);
+        let ballots =
+            debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |parts| parts.0);
         let ballots = ballots.replace("NodeId(", "").replace(')', "");
         let matched: String = raft.progress().iter().map(|(id, _, matched)| format!("{}: {matched}, ", id.0)).collect();
         let (role, commit, leader) = (raft.role(), raft.commit_index(), raft.leader().map_or(0, |id| id.0));
@@ -82,16 +86,19 @@ fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
         )
     });
     let (term, vote, base) = (disk.current_term, disk.voted_for.map_or(0, |id| id.0), disk.base);
-    format!("{{term: {term}, vote: {vote}, base: {{i: {}, t: {}}}, log: [{log}], {memory}}}", base.index, base.term)
+    format!(
+        "{{term: {term}, vote: {vote}, base: {{i: {}, t: {}}}, log: [{log}], {volatile_state}}}",
+        base.index, base.term
+    )
 }
 
 /// Returns a random story, and the states of its nodes after each line, as a JavaScript object.
 fn random_story(seed: u64) -> String {
-    let mut random = Random::from_seed(seed);
+    let mut rng = Random::from_seed(seed);
     let mut opening = OPENINGS[seed as usize % OPENINGS.len()].lines().map(str::to_string);
     let (mut cluster, mut story, mut states) = (Inspector::default(), String::new(), Vec::new());
-    while states.len() < COMMANDS {
-        let command = opening.next().unwrap_or_else(|| random_command(&mut random, &cluster, states.len()));
+    while states.len() < COMMANDS_PER_STORY {
+        let command = opening.next().unwrap_or_else(|| random_command(&mut rng, &cluster, states.len()));
         let Story { lines, wrong } = Story::read(&format!("{story}{command}"));
         if wrong.is_none() && cluster.execute(&lines[lines.len() - 1].says).is_ok() {
             states.push(format!("[{}]", cluster.nodes().map(node_state).collect::<Vec<_>>().join(", ")));
@@ -104,84 +111,100 @@ fn random_story(seed: u64) -> String {
 /// `WHY_SEEDS=1000` checks more stories.
 #[test]
 #[ignore = "needs chromedriver"]
-fn each_claim_of_the_sentence_is_true_of_the_nodes() {
+fn caption_matches_real_node_state() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#start");
     browser.run(include_str!("why.js"));
-    for seed in 0..env::var("WHY_SEEDS").map_or(STORIES, |count| count.parse().unwrap()) {
+    for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         assert_eq!(browser.run(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
     }
     assert_eq!(browser.value("unusedClaims()"), "", "no story made these claims");
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }
 
 /// Only real nodes and clients get into these situations.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn the_live_page_explains_held_messages_a_retry_and_a_stale_log() {
-    let (mut lab, _web, browser) = open_page_of(&PATIENT);
-    let old = lab.wait_for_leader();
-    let (a, b) = (old % 3 + 1, (old + 1) % 3 + 1);
+fn caption_explains_held_messages_retry_and_stale_log() {
+    let (mut lab, _web, browser) = open_page_with_settings(&PATIENT);
+    let old_leader = lab.wait_for_leader();
+    let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
     // The field takes the longest string, and the server rejects a longer one.
-    for (bytes, result) in [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &committed("xx", 3))] {
+    for (bytes, expected) in
+        [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &is_committed_on("xx", 3))]
+    {
         browser.run(&format!(
             "const input = document.querySelector('#pane-do input');
              input.select();
              document.execCommand('insertText', false, 'x'.repeat({bytes}));
              input.form.requestSubmit()"
         ));
-        browser.wait(result);
+        browser.wait(expected);
     }
 
-    lab.fault(old, &format!("hold {a} {b}")).unwrap();
-    send(&browser, "twice");
-    browser.wait(&format!("{} && {}", says("(\"twice\") is not committed"), says("(messages held)")));
-    for node in [a, b] {
+    lab.fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
+    submit_string(&browser, "twice");
+    browser.wait(&format!(
+        "{} && {}",
+        caption_contains("(\"twice\") is not committed"),
+        caption_contains("(messages held)")
+    ));
+    for node in [follower_a, follower_b] {
         lab.kill(node);
     }
-    browser.wait(&says(&format!("Only 1 of 3 nodes is up. node_{old} ")));
+    browser.wait(&caption_contains(&format!("Only 1 of 3 nodes is up. node_{old_leader} ")));
     browser.wait("!Page.fold.leader(Page.run.state())");
-    lab.fault(old, "heal").unwrap();
-    lab.start_node(a);
-    browser.wait(&format!("{} && {}", says("was elected leader"), says("is a client's retry of entry")));
-    browser.wait(&format!("document.querySelectorAll('#logs .skipped').length === 2 && {}", committed("twice", 2)));
+    lab.fault(old_leader, "heal").unwrap();
+    lab.start_node(follower_a);
+    browser.wait(&format!(
+        "{} && {}",
+        caption_contains("was elected leader"),
+        caption_contains("is a client's retry of entry")
+    ));
+    browser
+        .wait(&format!("document.querySelectorAll('#logs .skipped').length === 2 && {}", is_committed_on("twice", 2)));
 
-    // Only `a` and `old` have the string, so `b` cannot win.
-    let new = lab.wait_for_leader();
-    let voter = old + a - new;
+    // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win.
+    let new_leader = lab.wait_for_leader();
+    let voter = old_leader + follower_a - new_leader;
     lab.fault(voter, "timer off").unwrap();
-    lab.kill(new);
-    lab.start_node(b);
-    browser.wait(&says(&format!("node_{voter} denied node_{b} its pre-vote: its own log was more up-to-date")));
-    browser.wait(&says(&format!("only node_{voter} can win an election, and its timer is paused.")));
+    lab.kill(new_leader);
+    lab.start_node(follower_b);
+    browser.wait(&caption_contains(&format!(
+        "node_{voter} denied node_{follower_b} its pre-vote: its own log was more up-to-date"
+    )));
+    browser.wait(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
 }
 
 /// Task 1 of the key/value assignment.
 #[test]
 #[ignore = "needs chromedriver"]
-fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
+fn caption_follows_each_move_and_run_lasts_until_pause() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#story.lab.5.pre-vote_3Doff..timer.1..deliver");
-    let (string, node) = ("document.querySelector('#pane-play input')", "document.querySelector('#pane-play select')");
-    browser.run(&format!("{node}.value = 2; {node}.dispatchEvent(new Event('change'))"));
+    let (text_input, node_select) =
+        ("document.querySelector('#pane-play input')", "document.querySelector('#pane-play select')");
+    browser.run(&format!("{node_select}.value = 2; {node_select}.dispatchEvent(new Event('change'))"));
     click(&browser, "Append");
-    browser.wait(&says("node_2 did not store \"SET 5\": it was not the leader, and redirected the client to node_1."));
-    browser.wait(&format!("{string}.value === 'SET 6' && {node}.value === '1'"));
+    browser.wait(&caption_contains(
+        "node_2 did not store \"SET 5\": it was not the leader, and redirected the client to node_1.",
+    ));
+    browser.wait(&format!("{text_input}.value === 'SET 6' && {node_select}.value === '1'"));
     click(&browser, "Append");
-    browser.wait(&says("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
+    browser.wait(&caption_contains("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
 
     // Run adds one command and one entry to the browser's history, however long it lasts.
-    let history: usize = browser.value("history.length").parse().unwrap();
+    let history_length: usize = browser.value("history.length").parse().unwrap();
     click(&browser, "Run");
-    browser.wait(&format!("/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}", committed("SET 6", 5)));
+    browser.wait(&format!("/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}", is_committed_on("SET 6", 5)));
     click(&browser, "Pause");
     browser.wait("!Page.run.story.running");
-    assert_eq!(browser.value("history.length"), (history + 1).to_string());
+    assert_eq!(browser.value("history.length"), (history_length + 1).to_string());
 
     for node in 1..=3 {
         click(&browser, &format!("node_{node}: "));
         click(&browser, "Stop");
-        browser.wait(&says("stopped."));
+        browser.wait(&caption_contains("stopped."));
         browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
     }
     // The whole circle of a node takes a click, also if it has no fill.
@@ -191,14 +214,16 @@ fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
              return document.elementsFromPoint(x + width / 5, y + height / 2).includes(disc);
          })",
     );
-    assert_eq!(browser.value(&format!("{node}.value")), "4");
+    assert_eq!(browser.value(&format!("{node_select}.value")), "4");
     click(&browser, "Time out node_4");
     // At the end of a story, the play button is Run.
     click(&browser, "play");
-    browser.wait(&says("Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term."));
+    browser.wait(&caption_contains(
+        "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term.",
+    ));
     click(&browser, "pause");
     click(&browser, "node_1: down");
-    browser.wait(&says("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
+    browser.wait(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
 
     // A step of Run that is still being computed does not undo a change of the address.
     browser.run(
@@ -223,5 +248,5 @@ fn in_play_time_runs_until_pause_and_the_sentence_follows_each_move() {
     // A stored link has the texts of its time.
     browser.run("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
     browser.wait("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
-    is_clean(&browser);
+    assert_no_page_errors(&browser);
 }
