@@ -1,4 +1,5 @@
-//! Collects the log lines of all nodes in batches and appends them to the [`Tape`], on a single thread.
+//! Collects the log lines of all nodes in batches, and appends them to the [`Tape`], the buffer that the web page
+//! reads. A single thread does the appending.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -11,13 +12,13 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// The most lines that wait to be sorted. More lines wait in the sockets.
+/// The maximum number of lines queued for sorting. Further lines stay in the socket buffers.
 const QUEUE_CAPACITY: usize = 10_000;
-/// At the start each node sends the older lines that it still has. They are sorted together once all nodes have sent
-/// theirs, or after this time.
+/// On connection, each node first sends its backlog of earlier lines. The backlogs are sorted together once all nodes
+/// have sent theirs, or after this timeout.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts the threads. They go on for ever.
+/// Starts the threads that watch the nodes and fill the tape. They run until the program exits.
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     watch(options.cluster.members(), true, &sender)?;
@@ -27,6 +28,7 @@ pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
 
 fn merge(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) {
     let mut batch = Vec::new();
+    // A node's backlog is complete when its first item other than a line arrives: `Connected` or `Disconnected`.
     let (mut nodes_reported, started_at) = (0, Instant::now());
     while nodes_reported < node_count {
         match receiver.recv_timeout(BACKLOG_TIMEOUT.saturating_sub(started_at.elapsed())) {
@@ -44,7 +46,7 @@ fn merge(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) 
     }
 }
 
-/// Appends the lines of a batch to the tape, and then a line for each node that was found or lost.
+/// Appends the batch's log lines to the tape, followed by one line for each node that connected or disconnected.
 fn append_batch(batch: Vec<FeedItem<String>>, tape: &Tape) {
     let mut lines = Vec::new();
     let mut connection_changes = Vec::new();

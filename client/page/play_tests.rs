@@ -1,3 +1,6 @@
+//! Tests the built-in stories (scripts of commands such as `timer 1`), and their conversion to JSON for the web page. A
+//! *claim* is an assertion in a story, and a *level* is a puzzle story with a goal.
+
 use std::fs;
 use std::path::PathBuf;
 
@@ -12,8 +15,8 @@ use crate::stories::SCENARIOS;
 #[path = "../../tests/simulation/released.rs"]
 mod released;
 
-/// The stories with a bug: the log that `client/wrong` keeps of each, the property that `client verify` names first,
-/// and the lines that show it.
+/// The stories whose nodes have an injected bug. The fields are: the story's name, its saved log output in
+/// `client/wrong`, the first violated property that `client verify` reports, and the lines that violate it.
 const BUGGY_STORIES: [(&str, &str, Property, &[&str]); 5] = [
     (
         "wrong-1",
@@ -56,7 +59,7 @@ fn parse_logs(log: &str) -> Logs {
     reader.finish()
 }
 
-/// The first broken property, and the lines that contradict each other.
+/// Returns the first violated property and the lines that violate it, without their timestamps.
 fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
     let verdicts = judge(logs).verdicts;
     Property::ALL.iter().find_map(|property| {
@@ -72,7 +75,10 @@ fn built_in_stories_play_with_the_expected_verdict() {
     for (name, text) in PAGE_STORIES {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
-        assert!(*name == "start" || text.starts_with("# ") && title(text).len() < 20, "{name} begins with its title");
+        assert!(
+            *name == "start" || text.starts_with("# ") && title(text).len() < 20,
+            "{name} must begin with a short title"
+        );
         let expected = BUGGY_STORIES
             .iter()
             .find(|(story_name, ..)| story_name == name)
@@ -82,12 +88,12 @@ fn built_in_stories_play_with_the_expected_verdict() {
     }
 }
 
-/// The claims must also hold without pre-vote. Only a story whose `lab_line` line has settings plays as it is both times.
+/// Each story also runs with pre-vote disabled, unless its `lab` line already has settings.
 #[test]
 fn all_claims_in_built_in_stories_hold() {
     let mut claims = 0;
     for (name, text) in PAGE_STORIES.iter().chain(SCENARIOS) {
-        let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("it has a lab");
+        let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("the story has no `lab` line");
         let without_pre_vote =
             if lab_line.contains('=') { lab_line.to_string() } else { format!("{lab_line} pre-vote=off") };
         for text in [text.to_string(), text.replacen(lab_line, &without_pre_vote, 1)] {
@@ -101,23 +107,29 @@ fn all_claims_in_built_in_stories_hold() {
 
 #[test]
 fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() {
-    let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("it is a ready story").1;
-    let until_question = story.split_once("\n? ").expect("it asks").0;
-    let run =
-        play::story(&format!("{until_question}\n{}", alternative_ending("figure8").expect("it has another ending")));
+    let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("no such built-in story").1;
+    let until_question = story.split_once("\n? ").expect("the story has no question").0;
+    let run = play::story(&format!(
+        "{until_question}\n{}",
+        alternative_ending("figure8").expect("the story has no alternative ending")
+    ));
     assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()));
     for (name, text) in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
-        assert!(VirtualNodes.play(text).to_string().contains(r#""lesson":null"#), "{name} is not solved yet");
+        assert!(
+            VirtualNodes.play(text).to_string().contains(r#""lesson":null"#),
+            "{name} shows its lesson before it is solved"
+        );
     }
 }
 
-/// After a change `UPDATE_WRONG=1 cargo test --bin client wrong` rewrites them: read the difference.
+/// Compares the files in `client/wrong` with the output of the buggy stories. To regenerate the files, run
+/// `UPDATE_WRONG=1 cargo test --bin client wrong`, and review the diff.
 #[test]
 fn wrong_logs_match_their_stories() {
     for (story, file, ..) in BUGGY_STORIES {
-        let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("it is a ready story").1;
-        let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("it asks");
+        let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("no such built-in story").1;
+        let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("the story has no question");
         let (mut log, mut events) = (format!("{question}\n"), Vec::new());
         for play::RunLine { text, .. } in play::story(text).lines {
             if let Ok(event) = Mark::strip(&text).parse::<Event>() {
@@ -129,9 +141,9 @@ fn wrong_logs_match_their_stories() {
         if std::env::var_os("UPDATE_WRONG").is_some_and(|value| value == "1") {
             fs::write(&path, &log).unwrap();
         }
-        assert!(fs::read_to_string(&path).unwrap() == log, "{file} is another log now: see the command above");
+        assert!(fs::read_to_string(&path).unwrap() == log, "{file} is out of date: regenerate it with UPDATE_WRONG=1");
 
-        // Without marks the judge reports the contradiction, but as "cannot be judged" and not as broken.
+        // Without marks (the line number and checksum at the end of each line), the violation is only inconclusive.
         let unmarked: String = events.iter().map(released::released).collect();
         let judgement = judge(&parse_logs(&unmarked));
         assert!(judgement.holds() && judgement.unjudged().count() > 0, "{file}, without marks: {judgement:?}");
@@ -145,7 +157,7 @@ fn invalid_story_keeps_earlier_lines() {
     assert!(response.contains(r#""kind":"start""#), "{response}");
 }
 
-/// The page finds the lines that decide a claim by their texts.
+/// The page looks up the lines that decide a claim by their text, so the texts must match exactly.
 #[test]
 fn claim_refers_to_page_lines() {
     let story = "lab 3\ntimer 1\ndeliver\nput 1 \"pets\" \"cat\"\ndeliver\nread 1 \"pets\"\ndeliver\n";
@@ -167,7 +179,7 @@ fn claim_refers_to_page_lines() {
         let (lines, rest) = data.split_once(r#""lines":"#).unwrap().1.split_once(r#","why":"#).unwrap();
         assert!(lines.contains(deciding_line) && rest.starts_with(reason), "{data}");
         let raw = lines.trim_matches(['[', ']']);
-        assert!(before.contains(&format!(r#""raw":{raw}"#)), "{lines} is no line above");
+        assert!(before.contains(&format!(r#""raw":{raw}"#)), "{lines} matches no earlier line");
     }
 }
 
@@ -192,9 +204,6 @@ fn the_manual_has_all_commands() {
         let words =
             play::fixed_words(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
-        assert!(
-            manual.replace('\n', " ").contains(&words),
-            "client/docs/play.md lacks these words of claims:\n{words}"
-        );
+        assert!(manual.replace('\n', " ").contains(&words), "client/docs/play.md lacks these claim keywords:\n{words}");
     }
 }

@@ -1,7 +1,7 @@
-//! `client exam`: the correct node gets "ok", each broken copy of it is caught, and no other correct node is accused.
-//! The nodes draw their own timeouts, so each run differs.
+//! Tests `client exam`, the autograder for students' Python nodes: correct nodes must pass, and broken nodes must fail.
+//! The nodes choose random election timeouts from the exam's seed, which most tests change on each run.
 //!
-//! `exam/good.py` is the correct node, `exam/changes.txt` makes the others from it.
+//! `exam/good.py` is the reference node. `exam/changes.txt` defines variants of it, both broken and correct.
 
 mod cluster;
 mod ends;
@@ -25,29 +25,32 @@ use crate::common::{TempDir, program};
 const CORRECT_NODE: &str = include_str!("exam/good.py");
 const CHANGES: &str = include_str!("exam/changes.txt");
 
-/// How many nodes are judged at the same time.
+/// The number of exams that run at the same time.
 const PARALLEL_EXAMS: usize = 2;
 
-/// A copy of the correct node with a few other lines.
+/// A copy of the reference node with a few lines changed.
 #[derive(Clone)]
 struct Variant {
-    /// What the checks must say: FAIL, ok or -.
+    /// The verdict that each of `checks` must give: `FAIL`, `ok` or `-` (inconclusive).
     expected: &'static str,
     checks: Vec<&'static str>,
     name: &'static str,
     code: String,
 }
 
+/// Returns the unchanged reference node under the given name.
 fn correct_variant(name: &'static str) -> Variant {
     Variant { expected: "ok", checks: Vec::new(), name, code: CORRECT_NODE.to_string() }
 }
 
+/// Parses `exam/changes.txt`.
 fn variants() -> Vec<Variant> {
     let sections = CHANGES.split("\n== ").skip(1);
     let variants = sections.map(|section| {
-        let (header, changes) = section.split_once('\n').unwrap_or_else(|| panic!("{section:?} changes nothing"));
+        let (header, changes) =
+            section.split_once('\n').unwrap_or_else(|| panic!("section {section:?} has no changes"));
         let [checks, name, _] = header.splitn(3, ": ").collect::<Vec<_>>()[..] else {
-            panic!("{header}: CHECK: NAME: …")
+            panic!("expected `CHECK: NAME: DESCRIPTION`, got {header:?}")
         };
         let explicit_verdict = checks.split_once(' ').filter(|(expected, _)| ["ok", "-"].contains(expected));
         let (expected, checks) = explicit_verdict.unwrap_or(("FAIL", checks));
@@ -59,10 +62,10 @@ fn variants() -> Vec<Variant> {
 }
 
 fn variant(name: &str) -> Variant {
-    variants().into_iter().find(|node| node.name == name).unwrap_or_else(|| panic!("changes.txt has no {name}"))
+    variants().into_iter().find(|node| node.name == name).unwrap_or_else(|| panic!("changes.txt has no variant {name}"))
 }
 
-/// The code after this change, whose old lines stand there once.
+/// Applies a diff-style change. Its `-` lines and context lines must match exactly one place in `code`.
 fn apply_change(code: &str, change: &str, name: &str) -> String {
     let lines_without = |prefix: char| -> String {
         let lines = change.lines().filter(|line| !line.starts_with(prefix));
@@ -70,20 +73,20 @@ fn apply_change(code: &str, change: &str, name: &str) -> String {
     };
     let (old, new) = (format!("\n{}", lines_without('+')), format!("\n{}", lines_without('-')));
     let code = format!("\n{code}");
-    assert_eq!(code.matches(&old).count(), 1, "{name}: good.py has these lines not once:{old}");
+    assert_eq!(code.matches(&old).count(), 1, "{name}: these lines must occur exactly once in good.py:{old}");
     code.replacen(&old, &new, 1)[1..].to_string()
 }
 
-/// What the exam says to some files.
+/// The results of one run of the exam.
 struct Verdicts {
     /// The names of all checks.
     checks: Vec<String>,
-    /// Each file with the words for each check; an empty one was not played.
+    /// The name of each node, with one verdict per check. An empty verdict means that the check did not run.
     rows: Vec<(String, Vec<String>)>,
     report: String,
 }
 
-/// Judges these nodes by these checks, without any by all.
+/// Runs the given checks on the nodes. If `checks` is empty, runs all checks.
 fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed: &str) -> Verdicts {
     let dir = TempDir::new();
     let mut command = exam_command();
@@ -100,9 +103,11 @@ fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], s
     let report = String::from_utf8_lossy(&output.stderr).into_owned();
     let csv = String::from_utf8_lossy(&output.stdout);
     let mut rows = csv.lines().map(|row| row.split(',').map(str::to_string).collect::<Vec<_>>());
-    let header = rows.next().unwrap_or_else(|| panic!("no rows: {report}"));
-    let ok_column = header.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("{header:?}"));
-    // After `ok` comes `findings`, which may have commas, and then `same-log`.
+    let header = rows.next().unwrap_or_else(|| panic!("the CSV is empty: {report}"));
+    let ok_column =
+        header.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("no column `ok` in {header:?}"));
+    // The columns are `file`, the checks, `ok`, `findings` and `same-log`. `findings` may contain commas, so the
+    // columns after it are counted from the end of the row.
     let verdict_cells =
         |row: &[String]| [&row[1..ok_column], &row[row.len() - (header.len() - ok_column - 2)..]].concat();
     let node_name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();
@@ -112,13 +117,16 @@ fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], s
 
 impl Verdicts {
     fn verdict(&self, name: &str, check: &str) -> &str {
-        let column =
-            self.checks.iter().position(|candidate| candidate == check).unwrap_or_else(|| panic!("no check {check}"));
+        let column = self
+            .checks
+            .iter()
+            .position(|candidate| candidate == check)
+            .unwrap_or_else(|| panic!("unknown check {check}"));
         let row = self.rows.iter().find(|(candidate, _)| candidate == name);
         row.map_or("no row", |(_, verdicts)| &verdicts[column])
     }
 
-    /// Each check that says this word, with the node.
+    /// Returns `node: check` for each check that gave this verdict.
     fn checks_with(&self, verdict: &str) -> Vec<String> {
         let matching_checks = |(name, verdicts): &(String, Vec<String>)| {
             let checks = self.checks.iter().zip(verdicts).filter(|(_, actual)| *actual == verdict);
@@ -128,7 +136,7 @@ impl Verdicts {
     }
 }
 
-/// Does this work for all items, some at a time, and returns what is wrong.
+/// Runs `check` on all items in `jobs` threads, and returns the failure messages.
 fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Option<String> + Sync) -> Vec<String> {
     let (next, failures) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     thread::scope(|scope| {
@@ -144,7 +152,7 @@ fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Opt
     failures.into_inner().unwrap()
 }
 
-/// The client, for a command that starts Python.
+/// Returns a command for the client. Fails the test if `python3` is not installed.
 fn client_command() -> Command {
     static CHECKED: Once = Once::new();
     CHECKED.call_once_force(|_| require("python3"));
@@ -170,13 +178,13 @@ fn create_venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     venv.join("bin")
 }
 
-/// Runs each node's checks. The verdicts must be as expected, and the story below a FAIL must reproduce it.
+/// Runs each node's checks, and asserts that the verdicts are as expected and that each FAIL can be reproduced.
 fn assert_verdicts(nodes: &[Variant], seed: u64) {
     let seed = seed.to_string();
     let check_variant = |node: &Variant| {
         let results = run_exam([node], &node.checks, &seed);
         let has_mismatch = node.checks.iter().any(|check| results.verdict(node.name, check) != node.expected);
-        let verdict_error = has_mismatch.then(|| format!("not {}\n{}", node.expected, results.report));
+        let verdict_error = has_mismatch.then(|| format!("expected the verdict {}\n{}", node.expected, results.report));
         let story_error = results
             .report
             .split("\nFAIL  ")
@@ -188,12 +196,13 @@ fn assert_verdicts(nodes: &[Variant], seed: u64) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// Plays the story below a FAIL. What is wrong with it, if the page would not show what the exam has found.
+/// Each FAIL in the report links to a story (a script of commands for `client play`). Runs that story, and returns an
+/// error message if it does not reproduce the failure.
 fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<String> {
     let Some((_, link)) =
         failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' '))
     else {
-        return Some(format!("no story: {failure_report}"));
+        return Some(format!("the report has no link to a story: {failure_report}"));
     };
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), code).unwrap();
@@ -202,7 +211,8 @@ fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<S
     command.current_dir(dir.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
     let output = held::run_with_story(&mut command, &story);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    // The last line is a claim that does not hold, or words; or the page marks something by itself.
+    // The failure is visible if the client flags a violation, the story explains it in a `#` line, the node does not
+    // start, or the assertion in the story's last line fails.
     let last_line = format!("line {}, ", story.lines().count());
     let is_shown = stdout.contains('✗')
         || story.contains("\n# ")
@@ -211,7 +221,7 @@ fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<S
     (!is_shown).then(|| format!("{failure_report}\n{story}\n{stdout}{stderr}"))
 }
 
-/// The story in a link.
+/// Decodes the story in a link. `client/stories/link.rs` describes the encoding.
 fn decode_story_link(link: &str) -> String {
     let decode_line = |line: &str| {
         let line = line.replace("-to-", "->").replace('.', " ");
@@ -228,7 +238,7 @@ fn decode_story_link(link: &str) -> String {
 #[test]
 #[ignore = "needs python3"]
 fn correct_node_passes_all_checks() {
-    // Its timeouts may be those of the Raft paper, too.
+    // The node must also pass with the much shorter timeouts of the Raft paper.
     let paper = Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
     let verdicts = run_exam([&correct_variant("good"), &paper], &[], "");
     assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
@@ -243,7 +253,8 @@ fn unreachable_node_and_double_voter_fail() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), seed());
 }
 
-/// The sample has one broken node for each check, one that cannot be judged, and three correct ones.
+/// Unless `FULL=1` is set, tests a random sample: one broken node per check, one inconclusive node and three correct
+/// nodes.
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_expected_verdict() {
@@ -256,7 +267,7 @@ fn each_node_gets_expected_verdict() {
     assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
 }
 
-/// Each check plays once, so the machine must not matter: neither a busy loop nor few open files.
+/// Each check runs only once, so neither CPU load nor a low limit on open files may affect its verdict.
 #[test]
 #[ignore = "long, needs python3"]
 fn verdicts_do_not_depend_on_machine_load() {

@@ -1,6 +1,8 @@
-//! The page as one file, which `.ci/playground` makes: it plays from the disk in a headless Chromium without a network,
-//! and answers what `client` itself answers. Building it needs `rustup target add wasm32-wasip1`.
-//! PLAYGROUND=play.html tests a file that is there already.
+//! Tests the single-file web page that `.ci/playground` builds, which embeds `client` as WebAssembly. The page must
+//! work offline in headless Chromium, and must produce the same output as the native `client` for each story (a script
+//! of commands such as `timer 1`).
+//!
+//! Building the page needs `rustup target add wasm32-wasip1`. `PLAYGROUND=play.html` tests an existing file instead.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,15 +14,16 @@ use crate::common::web::json::Json;
 use crate::common::web::member;
 use crate::common::{TempDir, clean_command, program};
 
+/// A command line, as a JavaScript array.
 const PLAY_ARGUMENTS: &str = "['client', 'play', '--json', '-']";
 
-/// `.ci/playground` with these arguments, called in this folder.
+/// Runs `.ci/playground` in `dir`.
 fn run_build_script(arguments: &[&str], dir: &Path) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
     Command::new(script).args(arguments).current_dir(dir).output().unwrap()
 }
 
-/// The file to test: the one in `PLAYGROUND`, or a new one in this folder.
+/// Returns the file named by `PLAYGROUND`, or else builds a new page in `dir`.
 fn find_or_build_page(dir: &Path) -> PathBuf {
     if let Some(file) = env::var_os("PLAYGROUND") {
         return fs::canonicalize(file).unwrap();
@@ -30,7 +33,7 @@ fn find_or_build_page(dir: &Path) -> PathBuf {
     dir.join("a page.html")
 }
 
-/// What `client play --json` prints about a link, or with `-` about this story.
+/// Returns the output of the native `client play --json LINK`. If `link` is `-`, the client reads `story` from stdin.
 fn native_output(link: &str, story: &str) -> String {
     let mut client = clean_command(program("client"));
     client.args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -39,7 +42,7 @@ fn native_output(link: &str, story: &str) -> String {
     String::from_utf8(client.wait_with_output().unwrap().stdout).unwrap()
 }
 
-/// What the program in the page prints, or why it does not.
+/// Runs the page's WebAssembly client with `story` on stdin, and returns its output or the error message.
 fn wasm_output(browser: &Browser, arguments: &str, story: &str) -> String {
     browser.run(&format!("return Page.core({arguments}, {}).catch(error => error.message)", Json::string(story)))
 }
@@ -64,7 +67,9 @@ fn single_file_page_works_offline_and_matches_client() {
     };
     let mut stories: Vec<String> = Vec::new();
     for list_name in ["ready", "levels"] {
-        let Some(Json::Array(list)) = member(&catalogue, list_name) else { panic!("no {list_name}") };
+        let Some(Json::Array(list)) = member(&catalogue, list_name) else {
+            panic!("the catalogue has no list {list_name}")
+        };
         stories.extend(list.iter().map(story_text));
     }
     stories.extend(["", "lab 3\nappend 1 \"<b>é\u{1f600}</b>\"\nrun 600s", "lab 3\nfly 1"].map(str::to_string));
@@ -73,14 +78,14 @@ fn single_file_page_works_offline_and_matches_client() {
         assert!(wasm_output(&browser, PLAY_ARGUMENTS, &story) == native_output("-", &story), "{story}");
     }
 
-    // The program may fail: the next question begins from nothing.
+    // A failed call does not affect the next one, because each call starts a new instance.
     let error = wasm_output(&browser, "['client', 'cluster']", "");
     assert!(error.starts_with("the program in this file has failed: "), "{error}");
     assert_eq!(wasm_output(&browser, PLAY_ARGUMENTS, "lab 3"), native_output("-", "lab 3"));
     assert_eq!(browser.console(), [""; 0]);
     assert_eq!(browser.value("performance.getEntriesByType('resource').length"), "0");
 
-    // What was reached stays, also for a page from the disk.
+    // The result of a solved puzzle is remembered, even for a page opened from a `file://` URL.
     browser.run("location.hash = '#nobody-wins'");
     for node in 1..=3 {
         browser.wait(&format!("document.querySelector('[data-node=\"{node}\"]')?.ariaLabel.includes('term 0')"));
@@ -92,13 +97,13 @@ fn single_file_page_works_offline_and_matches_client() {
     browser.run("location.hash = '#levels'");
     browser.wait("document.body.innerText.includes('Nobody wins ✓ 3 moves')");
 
-    // What a link brings is text.
+    // Markup in a link is shown as plain text.
     browser.open(&format!("{url}#lab+3;%23+%3Cimg+src=x+onerror=alert(1)%3E;timer+1"));
     browser.run("location.reload()");
     browser.wait("document.body.innerText.includes('<img')");
     assert_eq!(browser.value("document.images.length"), "0");
 
-    // An old browser says so.
+    // A browser that is too old gets an error message.
     browser.run_first("delete globalThis.DecompressionStream");
     browser.run("location.reload()");
     browser.wait("document.body.innerText.includes('needs a browser from 2024')");
@@ -123,7 +128,7 @@ fn build_script_rejects_invalid_or_foreign_output_file() {
     assert_eq!(fs::read_to_string(dir.path().join("thesis.html")).unwrap(), "<p>mine");
 }
 
-/// On Windows the names of folders have backslashes. This compiler does nothing else.
+/// Windows paths contain backslashes. The fake compiler prints such a sysroot, and exits with 7 when asked to compile.
 #[test]
 #[ignore = "needs gzip and openssl"]
 fn build_script_accepts_compiler_with_windows_path() {
@@ -138,5 +143,5 @@ fn build_script_accepts_compiler_with_windows_path() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
     let output = Command::new(script).arg("a.html").current_dir(dir.path()).env("RUSTC", compiler).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("exit status: 7"), "cargo has read its settings, and then calls the compiler: {stderr}");
+    assert!(stderr.contains("exit status: 7"), "Cargo must accept its configuration and call the compiler: {stderr}");
 }

@@ -1,4 +1,5 @@
-//! `client cluster FILE.py`: a student's file runs as three nodes, and only what contradicts the lab is marked.
+//! Tests `client cluster FILE.py`, which runs a student's Python file as three nodes in real time. It must flag
+//! violations of the lab's rules, and must never flag a correct node.
 
 use std::env;
 use std::fs;
@@ -16,10 +17,10 @@ use crate::common::sample::{choose, is_full, seed};
 use crate::common::web::Web;
 use crate::common::{PATIENCE, TempDir, free_port};
 
-/// What begins the line of a contradiction.
+/// The prefix of an output line that reports a rule violation.
 const VIOLATION_PREFIX: &str = "client  | ✗ ";
 
-/// The three nodes of a file.
+/// A running `client cluster FILE.py`.
 pub struct StudentCluster {
     web: Web,
     stdin: ChildStdin,
@@ -29,13 +30,14 @@ pub struct StudentCluster {
 }
 
 impl StudentCluster {
+    /// Starts the cluster, and waits until a node is running.
     fn start(code: &str) -> StudentCluster {
         let cluster = StudentCluster::spawn(code, &[]);
         cluster.wait_for_lines(1, "runs, a follower in term 0");
         cluster
     }
 
-    /// Starts the client with these environment variables.
+    /// Starts the client with these environment variables, without waiting for the nodes.
     pub fn spawn(code: &str, variables: &[(&str, &Path)]) -> StudentCluster {
         let (dir, port) = (TempDir::new(), free_port());
         let file = dir.path().join("node_JaneDoe.py");
@@ -54,7 +56,7 @@ impl StudentCluster {
         writeln!(self.stdin, "{line}").unwrap();
     }
 
-    /// The page's button, and the answer True.
+    /// Appends a string as the web page's button does, and asserts that the request succeeds.
     fn append(&self, text: &str) {
         self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect(200);
     }
@@ -63,11 +65,15 @@ impl StudentCluster {
         self.output_lines.lock().unwrap().iter().filter(|line| line.contains(part)).count()
     }
 
-    /// Waits until this many lines have this part.
+    /// Waits until at least `count` output lines contain `part`.
     pub fn wait_for_lines(&self, count: usize, part: &str) {
         let started_at = Instant::now();
         while self.count_lines(part) < count {
-            assert!(started_at.elapsed() < 2 * PATIENCE, "never {count} lines with {part:?}:\n{}", self.output());
+            assert!(
+                started_at.elapsed() < 2 * PATIENCE,
+                "timed out waiting for {count} lines with {part:?}:\n{}",
+                self.output()
+            );
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -77,7 +83,7 @@ impl StudentCluster {
     }
 }
 
-/// The correct node, with timers of its own that are short.
+/// Returns the code of the reference node, with short timeouts.
 fn fast_node() -> String {
     let code = CORRECT_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
     assert_ne!(code, CORRECT_NODE);
@@ -90,7 +96,7 @@ fn restart_loads_latest_version_of_file() {
     let mut cluster = StudentCluster::start(&fast_node());
     cluster.wait_for_lines(1, "now a leader");
     cluster.append("SET 5");
-    // A wrong file ends its own node alone.
+    // A syntax error in the file stops only the node that reloads it.
     fs::write(&cluster.file, "def :").unwrap();
     cluster.send_command("start 2");
     cluster.wait_for_lines(1, "node_2  | SyntaxError");
@@ -105,7 +111,8 @@ fn restart_loads_latest_version_of_file() {
     assert_eq!(cluster.count_lines(VIOLATION_PREFIX), 0, "{}", cluster.output());
 }
 
-/// A call to a stopped node, and one with a wrong number of arguments.
+/// Covers a call to a stopped node, and a call with the wrong number of arguments. The traceback in the terminal must
+/// show the student's code, but not Python's library.
 #[test]
 #[ignore = "needs python3"]
 fn exception_is_shown_on_page_and_in_terminal() {
@@ -128,14 +135,14 @@ fn exception_is_shown_on_page_and_in_terminal() {
         let started_at = Instant::now();
         let mut updates = String::new();
         while !(updates.contains(&row) && updates.contains(message)) {
-            assert!(started_at.elapsed() < PATIENCE, "{exception}{message}: not in {updates}");
+            assert!(started_at.elapsed() < PATIENCE, "expected {exception:?} and {message:?} in {updates}");
             thread::sleep(Duration::from_millis(50));
             updates = cluster.web.get(1, "/page/news").expect(200).body;
         }
     }
 }
 
-/// Python's server compresses a long answer if the caller accepts that.
+/// Python's XML-RPC server compresses a long reply if the caller accepts compression.
 #[test]
 #[ignore = "needs python3"]
 fn page_shows_long_reply() {
@@ -152,7 +159,7 @@ fn page_shows_long_reply() {
     }
 }
 
-/// Each of these shows its fault when the lab's client appends, or two nodes stand at once.
+/// Each of these bugs appears either when the client appends a string or during a split vote.
 #[test]
 #[ignore = "long, needs python3"]
 fn rule_violations_are_flagged() {
@@ -170,7 +177,7 @@ fn rule_violations_are_flagged() {
                     cluster.web.post(1, "/admin/split-vote", "{}").expect(200);
                 } else {
                     cluster.wait_for_lines(1, "now a leader");
-                    // The judge wants a quiet time before a string.
+                    // The checker examines an append only if it follows 5 s without other events.
                     thread::sleep(Duration::from_secs(6));
                     cluster.append("SET 5");
                 }
@@ -182,7 +189,7 @@ fn rule_violations_are_flagged() {
     });
 }
 
-/// Random buttons and strings, in the lab's time.
+/// Injects random faults and appends strings, in real time. Returns an error if the client flags a violation.
 fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(), String> {
     let (mut cluster, mut rng, started_at) =
         (StudentCluster::start(&node.code), Random::from_seed(seed), Instant::now());
@@ -205,9 +212,9 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
                 ("/page/append", format!(r#"{{"text":"SET {append_count}"}}"#))
             }
         };
-        // A button may refuse: the node does not run, for example.
+        // The request may be rejected, for example if the node is down.
         cluster.web.post(1, path, &body);
-        // Some moments are quiet, so that the judge looks at strings too.
+        // Some pauses are long, because the checker examines an append only after a quiet period.
         let max_pause = Duration::from_secs(if rng.one_in(3) { 25 } else { 4 });
         thread::sleep(rng.duration(Duration::from_millis(10), max_pause));
     }
@@ -220,7 +227,8 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
     }
 }
 
-/// `HONEST=all` plays all correct nodes, five at a time; `HONEST=polls` one of them. `SEED` repeats a run's buttons.
+/// `HONEST=all` tests all correct nodes, five at a time, and `HONEST=polls` tests the node named `polls`. `SEED`
+/// repeats the random actions of an earlier run.
 #[test]
 #[ignore = "long, needs python3"]
 fn correct_nodes_are_never_flagged() {

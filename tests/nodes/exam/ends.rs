@@ -1,4 +1,5 @@
-//! Bad input, files that are no node, and exit codes. No exam leaves files or processes behind.
+//! Tests how `client exam`, the autograder for students' Python nodes, handles usage errors and files that are not
+//! nodes, and which exit codes it returns. Also tests that a killed `client cluster` leaves no files or processes.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,7 +11,7 @@ use crate::common::TempDir;
 use crate::common::played::{failed, text};
 
 const ENDLESS_PRINTING_NODE: &str = "while True:\n    print('x' * 50)\n";
-/// Heartbeats go out without a pause, and return nothing.
+/// A node that sends heartbeats without pausing, and whose `heartbeat()` returns `None`.
 const HEARTBEAT_FLOOD_NODE: &str = "
 import sys
 from threading import Thread
@@ -46,7 +47,7 @@ fn write_file(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     path
 }
 
-/// Plays these checks with a file, in the folder where it is.
+/// Runs `client exam --only ARGUMENTS…` in `dir`. The first argument is the list of checks.
 fn run_checks(dir: &TempDir, arguments: &[&str]) -> Output {
     output(exam_command().current_dir(dir.path()).arg("--only").args(arguments))
 }
@@ -91,7 +92,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
             ("notebook.py", notebook, "the file is a notebook. Export it as a Python script"),
         ] {
             write_file(&dir, name, code);
-            // Also if another check is asked for.
+            // The startup failure must be reported even though only the check `old-term` is selected.
             let dir = &dir;
             scope.spawn(move || assert_exam_result(dir, &["old-term", name], 1, expected));
         }
@@ -147,7 +148,7 @@ mod killed {
     use crate::common::{PATIENCE, free_port};
     use crate::exam::client_command;
 
-    /// The processes that have this file in their command line, but for this one.
+    /// Returns the command lines that contain this path, for all processes except `excluded_pid`.
     fn processes_using(file: &Path, excluded_pid: u32) -> Vec<String> {
         let entries = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
         let others = entries.filter(|path| !path.ends_with(excluded_pid.to_string()));
@@ -160,7 +161,7 @@ mod killed {
     fn wait_until(description: &str, condition: impl Fn() -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !condition() {
-            assert!(Instant::now() < deadline, "not in time: {description}");
+            assert!(Instant::now() < deadline, "timed out waiting until {description}");
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -168,7 +169,7 @@ mod killed {
     #[test]
     #[ignore = "long, needs python3"]
     fn killed_cluster_leaves_no_processes_or_files() {
-        // Each node writes that it runs, into a file beside its own copy.
+        // Each node signals that it has started by creating a file next to its copy of `node.py`.
         let writes_marker =
             "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
         let starts_child = format!(
@@ -189,13 +190,13 @@ mod killed {
             let has_started =
                 |node| move |temp_dir: PathBuf| temp_dir.join(format!("node_{node}/lab/node.py{node}")).exists();
             let all_started = || (1..=3).all(|node| temp_dirs().any(has_started(node)));
-            wait_until("the nodes run", || {
+            wait_until("all nodes have started", || {
                 all_started() && processes_using(temp_root.path(), pid).len() == process_count
             });
             child.kill().and_then(|()| child.wait()).unwrap();
-            wait_until("all processes have ended", || processes_using(temp_root.path(), pid).is_empty());
-            wait_until("the temporary folder is gone", || temp_dirs().count() == 0);
-            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing stays beside the student's file");
+            wait_until("all processes have exited", || processes_using(temp_root.path(), pid).is_empty());
+            wait_until("the temporary directory is removed", || temp_dirs().count() == 0);
+            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "files were left next to the student's file");
         }
     }
 }

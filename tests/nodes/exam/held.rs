@@ -1,4 +1,5 @@
-//! `client play FILE.py -`: the time of a student's node stands still unless a story lets it pass.
+//! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. Their clocks advance only when
+//! the story, a script of commands such as `run 4s`, advances them.
 
 use std::fs;
 use std::io::Write;
@@ -8,21 +9,22 @@ use super::{CORRECT_NODE, Variant, client_command, collect_failures, correct_var
 use crate::common::TempDir;
 use crate::common::sample::{sample, seed};
 
-/// Ways to wait, as Python that waits for 5 s and then prints.
+/// Python snippets that each wait for 5 s in a different way, and then print the time. Those after `==== named` cannot
+/// run in virtual time, so the client must report them.
 const WAIT_METHODS: &str = include_str!("waits.txt");
-/// The ways that this system lacks.
+/// The snippets that this operating system does not support.
 #[cfg(target_os = "linux")]
 const UNAVAILABLE_WAIT_METHODS: [&str; 0] = [];
 #[cfg(not(target_os = "linux"))]
 const UNAVAILABLE_WAIT_METHODS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
-/// What stands before each of them.
+/// The code that precedes each snippet.
 const PRELUDE: &str =
     "import asyncio, concurrent.futures, multiprocessing, os, queue, sched, select, selectors, signal, socket
 import subprocess, sys, threading, time
 BEGAN = time.time()
 def say(): print('at %.2f' % (time.time() - BEGAN))
 ";
-/// A module that waits in a loop without a pause.
+/// A module that busy-waits. It is saved as `beside.py` next to the node, for the snippets to import.
 const BUSY_WAIT_MODULE: &str = "import threading
 def wait():
     done = []
@@ -30,15 +32,16 @@ def wait():
     while not done:
         pass
 ";
-/// All that a story can do with a node, but for cut links.
+/// A story with elections, an append, a crash and a restart.
 const STORY: &str =
     "lab 3\ntimer 1\ndeliver 1->2\ndeliver\nappend 1 \"SET 5\"\ndeliver\nrun 4s\ntimer 2\ntimer 3\ndeliver\nrun 8s
 crash 1\nrun 10s\nrestart 1\nrun 4s";
-/// One node of so many plays a story twice.
+/// The long determinism test uses every fourth variant of the reference node.
 const VARIANT_STEP: usize = 4;
-/// How many clients run side by side.
+/// The number of clients that run at the same time.
 const JOBS: usize = 3;
 
+/// Runs the command with the story on its standard input.
 pub fn run_with_story(command: &mut Command, story: &str) -> Output {
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -46,7 +49,8 @@ pub fn run_with_story(command: &mut Command, story: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// What the client prints of this story, and then its complaints. It runs with the open file limit of a shell on macOS.
+/// Runs the story on this node, and returns the client's stdout followed by its stderr. The limit on open files is 256,
+/// as in a shell on macOS. With `macos_mode`, the client runs the nodes as it does on macOS.
 pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
     let dir = TempDir::new();
     let file = dir.path().join("node_JaneDoe.py");
@@ -55,7 +59,7 @@ pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -S -n 256; exec \"$0\" play \"$1\" -"]);
     if macos_mode {
-        // The client in `PROGRAMS` ignores this variable.
+        // The binary that `PROGRAMS` selects ignores `HELD_PLAIN`, so use the binary of this build.
         shell.arg(env!("CARGO_BIN_EXE_client")).env("HELD_PLAIN", "1");
     } else {
         shell.arg(client_command().get_program());
@@ -75,7 +79,7 @@ fn each_wait_method_uses_virtual_time_or_is_reported() {
             .filter(|(header, _)| !UNAVAILABLE_WAIT_METHODS.iter().any(|name| header.starts_with(name)))
             .collect::<Vec<_>>()
     };
-    // Each node of a lab waits in a way of its own.
+    // Each of the three nodes in a cluster runs a different snippet.
     let supported: Vec<_> = parse_methods(supported).chunks(3).map(<[_]>::to_vec).collect();
     let indent = |method: &str| format!("    {}\n", method.replace('\n', "\n    "));
     let failures = collect_failures(&supported, JOBS, |methods| {
@@ -83,7 +87,7 @@ fn each_wait_method_uses_virtual_time_or_is_reported() {
             format!("if sys.argv[1] == '{id}' and __name__ == '__main__':\n{}", indent(method))
         });
         let output = play_story(&format!("{PRELUDE}{}", bodies.collect::<String>()), "lab 3\nrun 8s", false);
-        // A loop and a second process need some more time.
+        // Allow up to 5.3 s, because busy loops and child processes wake up slightly late.
         let woke_on_time =
             |id: usize| (0..=3).any(|tenths| output.contains(&format!("node_{id} prints at 5.{tenths}")));
         (!(1..=methods.len()).all(woke_on_time)).then(|| format!("{methods:?}\n{output}"))
@@ -98,6 +102,7 @@ fn each_wait_method_uses_virtual_time_or_is_reported() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// Asserts that each node produces identical output in all runs of [`STORY`].
 fn assert_deterministic(nodes: &[Variant], runs: usize, macos_mode: bool) {
     let failures = collect_failures(nodes, JOBS, |node| {
         let first = play_story(&node.code, STORY, macos_mode);
@@ -131,7 +136,7 @@ fn story_gives_same_run_with_many_nodes() {
     assert_deterministic(&variants().into_iter().skip(offset).step_by(VARIANT_STEP).collect::<Vec<_>>(), 2, false);
 }
 
-/// Without a fork after loading, and without Linux's own ways to wait for files.
+/// In macOS mode, the client starts a new Python for each node instead of forking, and `epoll` is not available.
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
@@ -157,17 +162,17 @@ fn story_commands_work_or_report_error_with_python_nodes() {
         let output = play_story(CORRECT_NODE, story, false);
         assert!(output.contains(expected), "{story}: {output}");
     }
-    // Of a node that the story plays, and of a vote that somebody asks for.
+    // `play 2 …` replaces a node with a scripted one, and `vote` sends a vote request to a node.
     let story = "lab 3\nplay 2 refuses\nplay 3 refuses\ntimer 1\ndeliver\nnever 1: is_leader() = True\nvote 1 7 3\nvote 1 7 2
 see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 votes\ntimer 1\ndeliver\ntimer 1\nsee 1: is_leader() = True";
     let output = play_story(CORRECT_NODE, story, false);
     assert!(output.ends_with('\n') && !output.contains("client: "), "{output}");
-    // What the story's own node does accuses nobody.
+    // The actions of a scripted node must not be flagged as violations.
     let output = play_story(CORRECT_NODE, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
     assert!(!output.contains('✗'), "{output}");
 }
 
-/// Ways of Python that a student may use, each with what the node must print then.
+/// Each case is Python code that a student might write, with the output that it must produce.
 #[test]
 #[ignore = "needs python3"]
 fn python_features_work_in_virtual_time() {
@@ -183,7 +188,7 @@ serving = threading.Thread(target=server.serve_forever)\nserving.start()\n";
         ),
         ("class Clock:\n    now = time.monotonic\nprint(Clock().now() > 0)", "node_1 prints True"),
         ("sys.stdout.write('no end')", "node_1 prints no end"),
-        // Python's server would compress such a long answer.
+        // Python's XML-RPC server compresses a reply of this length if the caller accepts compression.
         (
             "server.register_function(lambda: ['SET 5'] * 99, 'log')\ntime.sleep(1)\nServerProxy('http://node_2:1234').log()",
             "node_2 log() = ['SET 5', 'SET 5',",
@@ -195,7 +200,7 @@ threading.Thread(target=lambda: there.accept()[0].sendall(b'hello')).start()\nti
 if sys.argv[1] == '2': print('reads', socket.create_connection(('node_1', 99)).recv(9))",
             "node_2 prints reads b'hello'",
         ),
-        // The answer has come when the short sleeps end.
+        // The reply must arrive before the short sleeps end.
         (
             "time.sleep(1); time.sleep(0.001); got = []
 threading.Thread(target=lambda: got.append(ServerProxy('http://node_2:1234').seven())).start()
@@ -226,7 +231,8 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Before Python 3.10, `except socket.timeout` does not catch the `TimeoutError` of the system, which has a number.
+/// The exception must be `socket.timeout`, as with a real socket. Before Python 3.10, `except socket.timeout` does not
+/// catch the operating system's `TimeoutError`, which has an error number.
 #[test]
 #[ignore = "needs python3"]
 fn dropped_message_raises_socket_timeout() {
@@ -238,11 +244,11 @@ fn dropped_message_raises_socket_timeout() {
     assert!(output.contains("node_1 prints True timed out\n"), "{output}");
 }
 
-/// The count does not depend on the machine.
+/// The number of iterations must not depend on the speed of the machine.
 #[test]
 #[ignore = "needs python3"]
 fn busy_wait_loop_is_throttled() {
-    // An attribute of a module does not count as a variable.
+    // The counter is a module attribute, because a loop that changes a variable is treated as a calculation.
     let loop_start = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
     let output = play_story(&format!("{loop_start}    scheduler.run()\n"), "lab 3\nrun 21s", false);
@@ -251,7 +257,7 @@ threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).sta
     assert!((400..1000).contains(&output.matches("node_1 prints no such socket").count()));
 }
 
-/// Its server looks for calls only now and then.
+/// This node's server polls for requests every 50 ms instead of blocking.
 #[test]
 #[ignore = "needs python3"]
 fn polling_server_gets_time_to_reply() {
@@ -266,7 +272,7 @@ vote 2 1 2";
     assert!(!output.contains("\nclient: ") && !output.contains('✗'), "{output}");
 }
 
-/// A node that sends or prints without end, or has a thousand calls under way, ends the story and not the machine.
+/// A node that prints or sends too much data, or has too many calls in flight, must not exhaust the machine.
 #[test]
 #[ignore = "needs python3"]
 fn runaway_node_is_stopped_with_limit_error() {
@@ -285,7 +291,7 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
     }
 }
 
-/// However a client ends, its nodes end with it.
+/// Kills `client play` and `client exam` at random times. `KILLS` sets the number of attempts.
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
@@ -312,7 +318,7 @@ fn killed_client_leaves_no_python_process() {
             command = exam_command();
             command.arg(&file);
         }
-        // Such a variable goes on to Python, and so it marks all processes.
+        // The client passes `LD_*` variables on to Python, so this variable identifies all processes of this test.
         let command = command.env("LD_OF_THIS_TEST", seed.to_string()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(format!("{STORY}\nrun 60s").as_bytes()).unwrap();
@@ -324,7 +330,7 @@ fn killed_client_leaves_no_python_process() {
         (Instant::now(), format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null"));
     let leftovers = || String::from_utf8(Command::new("sh").args(["-c", &grep]).output().unwrap().stdout).unwrap();
     while !leftovers().is_empty() {
-        assert!(started_at.elapsed() < Duration::from_secs(20), "still there: {}", leftovers());
+        assert!(started_at.elapsed() < Duration::from_secs(20), "leftover processes: {}", leftovers());
         thread::sleep(Duration::from_millis(100));
     }
 }

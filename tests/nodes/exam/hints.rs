@@ -1,4 +1,5 @@
-//! The reason and the question below a verdict lead to the bug.
+//! Tests the hints of `client exam`, the autograder for students' Python nodes. The reason and the question that it
+//! prints below a verdict must point to the bug.
 
 use std::fs;
 
@@ -45,13 +46,14 @@ fn report_names_cause_of_failure() {
     ];
     let failures = collect_failures(&cases, 2, |(node, check, expected)| {
         let report = run_exam([node], &[check], "").report;
-        // A line that a running node has printed proves nothing.
-        (!report.contains(expected) || report.contains("prints: node ")).then(|| format!("not {expected:?}:\n{report}"))
+        // The report must not quote the normal output of a running node as evidence.
+        (!report.contains(expected) || report.contains("prints: node "))
+            .then(|| format!("expected {expected:?}, and no quoted node output, in:\n{report}"))
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// A virtual environment has the package, so the file runs here, but not in the lab's container.
+/// The package is installed in a virtual environment, so the file runs locally but would fail in the lab's container.
 #[test]
 #[ignore = "needs python3"]
 fn exam_warns_about_third_party_import() {

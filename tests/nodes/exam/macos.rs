@@ -1,5 +1,5 @@
-//! A node behaves as in the lab's Linux container, even where macOS differs. Each test imitates one difference, or
-//! checks the invariant that makes it harmless.
+//! Tests that a student's Python node behaves on macOS as it does in the lab's Linux container. Each test imitates one
+//! difference between the systems, or checks the invariant that makes the difference harmless.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::{client_command, create_venv_with, output};
 use crate::common::TempDir;
 use crate::common::played::text;
 
-/// The start of each node. Only node_1 runs the rest.
+/// The code that precedes each test's code. Only node_1 gets past its second line.
 const PRELUDE: &str = "import _socket, errno, os, socket, sys, time
 if sys.argv[1] != '1': time.sleep(99)
 def listen():
@@ -28,7 +28,8 @@ fn assert_prints(code: &str, line: &str) {
     assert!(stdout.contains(&format!("node_1 prints {line}\n")), "{stdout}");
 }
 
-/// Checks both a held node and one that runs in real time. The client gets these environment variables.
+/// Asserts that the node prints `line` both in virtual time (`client play`) and in real time (`client cluster`).
+/// `variables` are environment variables for the client.
 #[track_caller]
 fn assert_prints_in_both_modes(code: &str, variables: &[(&str, &Path)], line: &str) {
     let (dir, code) = (TempDir::new(), format!("{PRELUDE}{code}\n"));
@@ -65,7 +66,7 @@ print(was_open, ends, 'leaked:', len(list(inodes())) - before)";
     assert_prints(code, "True [b'', b'', b''] leaked: 0");
 }
 
-/// Gives Unix sockets the small buffers of macOS, and its error for a datagram that does not fit.
+/// Imitates the Unix sockets of macOS: their buffers are small, and a datagram that does not fit raises `ENOBUFS`.
 const SMALL_BUFFERS: &str = "class Small(_socket.socket):
     def send(self, data):
         try: return super().send(data)
@@ -95,7 +96,7 @@ fn long_message_arrives_in_one_piece() {
     assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
 }
 
-/// After the peer's last byte, macOS answers `SHUT_RD` and `SHUT_RDWR` with `ENOTCONN`.
+/// On macOS, `SHUT_RD` and `SHUT_RDWR` fail with `ENOTCONN` once the peer has shut down its side.
 #[test]
 #[ignore = "needs python3"]
 fn shutdown_succeeds_after_peer_has_shut_down() {
@@ -131,7 +132,7 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
     assert_prints(code, "100 are open");
 }
 
-/// `select()` rejects file descriptors from 1024 on.
+/// `select()` rejects file descriptors of 1024 and above.
 #[test]
 #[ignore = "needs python3"]
 fn recv_waits_on_high_file_descriptor() {
@@ -143,7 +144,7 @@ print(caller.recv(1))";
     assert_prints(code, "b'x'");
 }
 
-/// On macOS `multiprocessing` starts a new Python by default, which cannot run a lambda.
+/// On macOS, `multiprocessing` spawns a new interpreter by default, and a spawned process cannot run a lambda.
 #[test]
 #[ignore = "needs python3"]
 fn multiprocessing_forks_by_default() {
@@ -158,7 +159,7 @@ multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)"
     assert_prints_in_both_modes(code, &[("PATH", &bin)], "forked");
 }
 
-/// On macOS `urllib` asks the system for proxies if the environment has no such setting.
+/// On macOS, `urllib` uses the system's proxy settings unless the environment has a proxy variable.
 #[test]
 #[ignore = "needs python3"]
 fn urllib_uses_no_proxy() {
@@ -169,7 +170,7 @@ fn urllib_uses_no_proxy() {
     );
 }
 
-/// On macOS `TMPDIR` is a long path through a symbolic link, and the path of a socket has at most 104 bytes.
+/// On macOS, `TMPDIR` is a long path through a symbolic link, and a socket path is limited to 104 bytes.
 #[test]
 #[ignore = "needs python3"]
 fn each_node_has_its_own_temporary_directory() {
@@ -194,7 +195,7 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
     StudentCluster::spawn(&format!("{PRELUDE}{code}"), &[]).wait_for_lines(1, "node_1  | fits: True");
 }
 
-/// On macOS each node is a new Python, which must not compile the exam's modules again.
+/// On macOS, each node starts a new interpreter, which must not have to compile the exam's modules again.
 #[test]
 #[ignore = "needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN

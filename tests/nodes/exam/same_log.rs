@@ -1,15 +1,18 @@
-//! The check `same-log` finds a string wherever a node keeps it, and misses it where a follower has lost it.
+//! Tests the check `same-log` of `client exam`, the autograder for students' Python nodes. The check must find an
+//! appended string in any data structure or file, and must fail if a follower has lost the string.
 
 use super::{CORRECT_NODE, Variant, apply_change, correct_variant, run_exam, variant};
 use crate::common::sample::{sample, seed};
 
-/// The leader sends no empty heartbeat after a string, and a follower commits only at an empty one.
+/// Changes that make a follower drop a string: the leader no longer sends an empty heartbeat after a string, and the
+/// follower commits only when it receives an empty heartbeat.
 const DROP_STRING_CHANGES: [&str; 2] = [
     "-         self.beat('')                                       # the followers commit it too",
     "-             if self.pending and leader_entry != self.pending:\n+             if self.pending and not leader_entry:",
 ];
 
-/// The names of a correct node and of one that drops a string, what both define, and how they store a `text`.
+/// The ways to store a log. The fields are: the name of the correct node, the name of the node that drops a string, the
+/// Python code that defines the log, and the Python code that stores `text` in it.
 const LOG_KINDS: [(&str, &str, &str, &str); 9] = [
     ("list", "list_drops", "LOG = []", "LOG.append(text)"),
     ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
@@ -19,7 +22,7 @@ const LOG_KINDS: [(&str, &str, &str, &str); 9] = [
     ("file", "file_drops", "", "print(text, file=open('log.txt', 'a'))"),
     ("buffer", "buffer_drops", "LOG = open('log.txt', 'w')", "LOG.write(text)"),
     ("bytes", "bytes_drops", "import io; LOG = io.BytesIO()", "LOG.write(text.encode())"),
-    // Only a thread's local variable has the list.
+    // The list is reachable only through a local variable of a thread.
     (
         "local",
         "local_drops",
@@ -62,8 +65,8 @@ fn string_is_found_in_each_kind_of_log() {
     assert_only_dropping_nodes_fail(&sample(LOG_KINDS[1..].to_vec(), 2, seed()));
 }
 
-/// The node loses a string only if no heartbeat comes between the two appends. Some of these timeouts make a heartbeat
-/// due at the moment when the check is ready to append.
+/// The node loses a string only if no heartbeat is sent between the two appends. With some of these election timeouts,
+/// a heartbeat is due exactly when the check is ready to append.
 #[test]
 #[ignore = "needs python3"]
 fn verdict_does_not_depend_on_election_time() {

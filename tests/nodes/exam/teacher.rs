@@ -1,4 +1,5 @@
-//! What a course system has exported, and the table for a spreadsheet.
+//! Tests how `client exam`, the autograder for students' Python nodes, finds the submissions in the export of a course
+//! system, and how it writes the grades as CSV.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +18,8 @@ fn write_files(dir: &Path, files: &[(&str, &str)]) {
     }
 }
 
-/// The report and the table, which gets this name.
+/// Runs the check `starts` on `input_path`, and returns the report and the CSV. If `csv_path` is `-`, the CSV goes to
+/// stdout and the report to stderr.
 fn grade(dir: &TempDir, csv_path: &str, input_path: &str) -> (String, String) {
     let result =
         output(exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", csv_path, input_path]));
@@ -71,7 +73,7 @@ fn each_student_directory_gets_csv_row() {
     ];
     assert_eq!(rows, expected, "{report}");
     assert!(report.contains("\nskipped (no request_vote): client.py, more/helper.py\n"), "{report}");
-    // A folder with files stands for these, as it always did.
+    // If a directory contains Python files, the exam grades these files and skips the subdirectories.
     let (report, csv) = grade(&dir, "-", "in/Dora_4");
     assert_eq!(csv.lines().count(), 3, "{report}");
     write_files(dir.path(), &[("in/node.py", CORRECT_NODE)]);
@@ -83,7 +85,7 @@ fn each_student_directory_gets_csv_row() {
     );
 }
 
-/// Canvas renames all files, and puts them into one folder.
+/// The course system Canvas renames all submitted files, and puts them into one directory.
 #[test]
 #[ignore = "needs python3"]
 fn renamed_file_is_graded_and_archive_gets_row() {
@@ -94,7 +96,7 @@ fn renamed_file_is_graded_and_archive_gets_row() {
     );
     let rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
     assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{rows}"));
-    // These files hide neither the folders beside them nor a `.py`.
+    // Unlike a `.py` file, these files do not make the exam skip subdirectories. A `.py` next to them is graded too.
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
         write_files(dir.path(), &[(file, CORRECT_NODE)]);
         assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{rows}"));
@@ -104,6 +106,8 @@ fn renamed_file_is_graded_and_archive_gets_row() {
     assert!(report.starts_with("Exam 5 ") && report.contains(" play wrong.py.txt story."), "{report}");
 }
 
+/// The column of the newest check, `same-log`, comes last. An existing CSV is replaced whether or not it has that
+/// column.
 #[test]
 #[ignore = "needs python3"]
 fn csv_has_same_log_last_and_is_replaced_unless_edited() {
@@ -121,23 +125,23 @@ fn csv_has_same_log_last_and_is_replaced_unless_edited() {
     ] {
         assert!(run(checks).status.code() == Some(3) && read_csv().starts_with(header), "{checks}: {}", read_csv());
     }
-    // The teacher has added a column.
+    // A CSV to which the teacher has added a column must not be overwritten.
     let header_with_notes = "file,votes,ok,findings,same-log,notes\r\n";
     write_files(dir.path(), &[("grades.csv", header_with_notes)]);
     assert_eq!((run("votes").status.code(), &*read_csv()), (Some(2), header_with_notes));
 }
 
-/// Excel takes a table for UTF-8 only if it begins with a byte order mark.
+/// Excel reads a CSV file as UTF-8 only if it begins with a byte order mark.
 #[test]
 #[ignore = "needs python3"]
 fn csv_file_has_byte_order_mark_but_stdout_does_not() {
     let dir = TempDir::new();
     write_files(dir.path(), &[("Jörg.py", CORRECT_NODE)]);
     let csv = "file,starts,ok,findings\r\nJörg.py,ok,1,\r\n";
-    // The second one replaces the first.
+    // The second iteration checks that an existing file with a byte order mark is replaced.
     for _ in 0..2 {
         assert_eq!(grade(&dir, "grades.csv", "Jörg.py").1, format!("{BYTE_ORDER_MARK}{csv}"));
         write_files(dir.path(), &[("grades.csv", &format!("{BYTE_ORDER_MARK}file,votes,ok,findings\r\nold\r\n"))]);
     }
-    assert_eq!(grade(&dir, "-", "Jörg.py").1, csv, "a program reads standard output");
+    assert_eq!(grade(&dir, "-", "Jörg.py").1, csv, "stdout must not have a byte order mark");
 }

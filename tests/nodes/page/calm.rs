@@ -1,9 +1,12 @@
-//! What hands and eyes rely on: nothing that can be clicked moves by itself, and what the page says of itself is so.
+//! Tests that the page (the web UI) is stable: controls stay in place, failed requests and malformed updates are
+//! reported, links to a timestamp work, and log lines are shown unaltered.
+//!
+//! `#ladder` is the table of log lines, and `#logs` is the table of each node's log entries.
 
 use super::*;
 
-/// Notes where all is that can be clicked, but for the lines and the logs, which go on by themselves. Returns what has
-/// moved since.
+/// A script that records the position of each control, and returns the controls that have moved since its first run
+/// with the same width and tab. It ignores `#ladder` and `#logs`, which scroll as new lines arrive.
 const FIND_MOVED_CONTROLS: &str = "return new Promise(done => setTimeout(() => {
     const found = [...document.querySelectorAll('button, a, input, select, [role=button]')]
         .filter(at => at.getClientRects().length && !at.closest('#ladder, #logs'))
@@ -25,7 +28,7 @@ fn assert_no_control_moved(browser: &Browser, situation: &str) {
         browser.wait(&format!("innerWidth === {width}"));
         for tab in ["do", "break"] {
             browser.run(&format!("document.getElementById('tab-{tab}').click()"));
-            assert_eq!(browser.run(FIND_MOVED_CONTROLS), "", "{situation}");
+            assert_eq!(browser.run(FIND_MOVED_CONTROLS), "", "controls moved in this situation: {situation}");
         }
     }
 }
@@ -41,18 +44,18 @@ fn controls_keep_their_position_when_state_changes() {
     browser.open(&proxy.url("/"));
     browser.wait("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
     click(&browser, "node_2: ");
-    assert_no_control_moved(&browser, "the first look");
+    assert_no_control_moved(&browser, "initial layout");
     assert!(browser.value("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
 
     browser
         .run("[...document.querySelectorAll('#pane-break button')].find(b => b.textContent === 'Partition').click()");
     browser.wait("document.querySelector('#outcome').textContent.startsWith('Choose the nodes')");
-    assert_no_control_moved(&browser, "a message");
+    assert_no_control_moved(&browser, "a message is shown");
     for text in ["a", "b", "a long string that does not fit in its place, wherever that may be"] {
         submit_string(&browser, text);
     }
     browser.wait("document.querySelectorAll('.sends .ok').length === 3");
-    assert_no_control_moved(&browser, "three strings");
+    assert_no_control_moved(&browser, "three strings were appended");
     click(&browser, "node_2: ");
     for node in [4, 2, 5] {
         lab.kill(node);
@@ -64,10 +67,10 @@ fn controls_keep_their_position_when_state_changes() {
     assert_no_control_moved(&browser, "no majority");
     proxy.cut();
     browser.wait("!document.querySelector('#alert').hidden");
-    assert_no_control_moved(&browser, "no news");
+    assert_no_control_moved(&browser, "connection lost");
 }
 
-/// The lines move by themselves, but not under a pointer that moves: what it aims at would be gone.
+/// The tables normally scroll as new lines arrive. They must not scroll while the user is about to click on a row.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn lines_and_entries_freeze_while_pointer_moves_over_them() {
@@ -115,7 +118,7 @@ fn page_reports_and_retries_failed_requests() {
     }
 }
 
-/// Passes each piece of news through `change`.
+/// A script that passes each update from `/page/news` through the global function `change`.
 const INTERCEPT_UPDATES: &str = "const real = fetch;
     globalThis.fetch = async (...given) => {
         const answer = await real(...given);
@@ -155,7 +158,7 @@ fn page_reports_malformed_update_and_continues() {
 #[ignore = "long, needs chromedriver"]
 fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let browser = Browser::start();
-    // The second half comes when the test says so.
+    // The page receives the first 100 lines at once, and the rest when the test sets `goesOn`.
     browser.run_first(&format!(
         "{INTERCEPT_UPDATES} let rest = null;
          globalThis.change = async news => {{
@@ -173,9 +176,10 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let (_replay, url) = ClientProcess::replay(&log);
     let mode_is = |text: &str| format!("document.querySelector('#mode').textContent === '{text}'");
     let (last_moment, first_entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
+    // Each case has the timestamp in the link, a user action while the lines load, and the expected final state.
     for (moment, user_action, expected) in [
         (last_moment, "", "Page.run.view.focus?.raw.startsWith('07:52:38.170 node_3')"),
-        // Two lines of a node in one millisecond.
+        // The node logged two lines in this millisecond, and the link selects the second.
         (
             "07:52:35.159&node=3&line=2",
             "",
@@ -186,7 +190,7 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
             "",
             "document.querySelector('.missing')?.textContent.startsWith('06:00:00.000, the moment of the link, is not here')",
         ),
-        // Who looks elsewhere meanwhile stays there.
+        // If the user selects something else while the lines load, the page does not jump to the timestamp.
         (
             last_moment,
             "scrub.value = 9; scrub.dispatchEvent(new Event('input'))",
@@ -229,6 +233,7 @@ fn notices_survive_updates_and_new_run_is_shown_live() {
     browser.run("document.querySelector('#live').click()");
     browser.wait("!document.querySelector('#detail .missing') && document.querySelector('#live').disabled");
 
+    // `resumed: false` signals that the server has started a new run.
     browser.run("Page.run.step(-1)");
     browser.wait("location.hash.startsWith('#t=')");
     browser.run("change = news => { change = later => later; return { ...news, resumed: false }; }");
@@ -240,7 +245,7 @@ fn notices_survive_updates_and_new_run_is_shown_live() {
     );
 }
 
-/// Safari throws at more than 100 changes of the address in 30 s.
+/// Safari throws an exception after 100 URL changes within 30 s. Holding an arrow key must not reach that limit.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn url_updates_respect_browser_rate_limit() {
@@ -265,7 +270,7 @@ fn url_updates_respect_browser_rate_limit() {
     browser.wait("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
     browser.wait("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
 
-    // The page loads again for a story. Until then the old one is there, and it has three nodes, too.
+    // Opening a story (a scripted run) reloads the page. The old page also has three nodes, so wait for `.play`.
     browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
     browser.wait("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
@@ -305,7 +310,7 @@ fn log_lines_keep_rtl_string_order_and_are_not_translated() {
             "true"
         );
     }
-    // What a person copies is the line.
+    // Copying the text yields the original log line.
     assert_eq!(browser.value("document.querySelector('#detail .raw').textContent === Page.run.view.focus.raw"), "true");
     assert_no_page_errors(&browser);
 }

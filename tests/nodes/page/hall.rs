@@ -1,10 +1,12 @@
-//! A lecture hall: a story on a projector, whose browser magnifies the page.
+//! Tests that the built-in stories (scripted runs with explanations) fit on a projector, where the browser is zoomed in
+//! and the viewport is small. A *stop* is a point at which a story pauses to show a text or a question.
 
 use super::*;
 use crate::common::sample::{sample, seed};
 
-/// What is not whole on the first screen: the ring, the sentence, the log of each node, and each text and each button of the
-/// story.
+/// A JavaScript expression that lists layout problems, separated by commas. The ring of nodes, the caption, each node's
+/// log, and the story's text and buttons must be fully visible without scrolling. The ring must be at least 240 px
+/// high.
 const LAYOUT_PROBLEMS: &str = "(() => {
     const box = (at) => at.getBoundingClientRect();
     const [top, bottom] = [box(document.querySelector('header')).bottom, box(document.querySelector('footer')).top];
@@ -18,7 +20,8 @@ const LAYOUT_PROBLEMS: &str = "(() => {
     return [...cut, ...(scroll ? ['the words scroll'] : []), ...(height < 240 ? [`the ring has ${height} px`] : [])].join();
 })()";
 
-/// Goes on to the next words, or else to the end; a question gets its longest answer. False: the story is at its end.
+/// A script that advances to the next stop, or else to the end. It answers a question with the longest option. It
+/// returns false if the story was already at its end.
 pub const GO_TO_NEXT_STOP: &str = "
     const answers = [...document.querySelectorAll('#story .buttons button')];
     answers.sort((a, b) => b.textContent.length - a.textContent.length)[0]?.click();
@@ -42,7 +45,7 @@ fn stories_fit_projector_screen_at_each_stop() {
     for (width, height) in [(853, 480), (1024, 576), (1280, 720)] {
         browser.size(width, height);
         for story in sample(stories.split(' '), 2, seed + u64::from(width)).into_iter().chain(["#levels", "#start"]) {
-            // The page replaces the first line of the tape when it has played the story.
+            // The page replaces all its log lines when it has loaded the new story.
             browser.run(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
             browser.wait("Page.run.tape.lines[0] !== Page.first");
             for stop in 0.. {
@@ -53,7 +56,7 @@ fn stories_fit_projector_screen_at_each_stop() {
             }
         }
     }
-    // 1280 x 720 at 200 %: the log of node_5 is the one that matters.
+    // At 1280 x 720 with 200 % zoom, every node's log must still be visible. Figure 8 depends on the last, node_5's.
     browser.size(640, 360);
     browser.run("location.hash = '#figure8'");
     browser.wait("Page.run.state().nodes.length === 5");

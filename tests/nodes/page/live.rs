@@ -1,4 +1,5 @@
-//! The sentence on top of a run, "See it again, slowly", and the buttons of the selected node.
+//! Tests the page (the web UI) on live and replayed runs: the caption at the top, the buttons of the selected node, and
+//! the walkthrough, which the button "See it again, slowly" opens to explain the last event step by step.
 
 use std::io::Write;
 
@@ -7,7 +8,7 @@ use crate::every_entry::flood;
 
 const ESCAPE: &str = "\u{e00c}";
 
-/// The sentences of all steps of the last event, one per line. It goes through them with the arrow key.
+/// Opens the walkthrough, steps through it with the arrow key, and returns its captions, one per line.
 fn walkthrough_captions(browser: &Browser) -> String {
     click(browser, "See it again, slowly");
     click(browser, "Pause");
@@ -27,7 +28,7 @@ fn walkthrough_captions(browser: &Browser) -> String {
 fn assert_contains_in_order(text: &str, parts: &[&str]) {
     let mut rest = text;
     for part in parts {
-        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} at its place in\n{text}")).1;
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("{part:?} is missing or out of order in\n{text}")).1;
     }
 }
 
@@ -43,6 +44,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait(&caption_contains("was elected leader"));
     browser.wait("Page.fold.leader(Page.run.state()).commit > 1");
     let new_leader = displayed_leader(&browser);
+    // The node ids add up to 6.
     let voter = 6 - old_leader - new_leader;
     browser.wait(&caption_contains(&format!(
         "itself and node_{voter}. Its random election timeout expired first; node_{voter} had"
@@ -61,7 +63,8 @@ fn node_buttons_work_and_walkthrough_explains_election() {
         ],
     );
 
-    // It goes on by itself, with the signs of Play on its messages, and then the page is live again.
+    // The walkthrough advances automatically and animates each message (`+` is AppendEntries). Afterwards the page
+    // returns to the live view.
     submit_string(&browser, "SET 7");
     browser.wait(&caption_contains("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
     browser.wait("[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2");
@@ -70,7 +73,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait(&caption_contains("committed \"SET 7\"."));
     browser.wait(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
 
-    // With the keyboard: Enter leads from the node to its buttons, and an action or Escape back.
+    // Enter moves the focus from a node to its buttons. Using a button or pressing Escape moves it back.
     lab.kill(old_leader);
     lab.start_node(old_leader);
     browser.wait(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
@@ -87,7 +90,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.press(ESCAPE);
     browser.wait(&is_closed);
 
-    // Reconnect leaves another node cut off.
+    // Reconnecting one node does not reconnect another node that is cut off.
     for (node, action) in [(voter, "Cut off"), (old_leader, "Reconnect")] {
         click(&browser, &format!("node_{node}: "));
         click(&browser, action);
@@ -99,7 +102,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     assert_no_page_errors(&browser);
 }
 
-/// The logs come from stories, so they are the same each time.
+/// The log output comes from stories (scripts for `client play`), so it is deterministic.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn replay_describes_last_event_and_its_steps() {
@@ -181,7 +184,7 @@ fn replay_describes_last_event_and_its_steps() {
         assert_contains_in_order(&walkthrough_captions(&browser), expected_steps);
     }
 
-    // In the middle of an election the steps are those of the whole election.
+    // In the middle of an election, the walkthrough still covers the whole election.
     let mid_election_steps = "(tape => {
         const count = tape.lines.findIndex(line => line.kind === 'granted' && !line.pre) + 1;
         return Page.stepsOf(tape, Page.lastEvent(tape, count, tape.stateAt(count))).map(step => step.words).join();
@@ -194,7 +197,7 @@ fn replay_describes_last_event_and_its_steps() {
     );
     let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
     assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
-    // The fault and the end of the process have the same millisecond.
+    // The crash fault and the process exit are logged in the same millisecond.
     let crash_headline = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
             { at: 2, node: 1, term: 1, role: 'LEADER', kind: 'fault', does: 'crash' },
@@ -202,7 +205,7 @@ fn replay_describes_last_event_and_its_steps() {
         return Page.headline(tape.head, Page.lastEvent(tape, 3, tape.head), null);
     })(new Page.Tape())";
     assert_eq!(browser.value(crash_headline), "The leader, node_1, stopped. No node is up.");
-    // Heartbeats do not split the fold of a busy run.
+    // Heartbeats do not split the collapsed row of a busy run.
     browser.run(
         "Page.busy = new Page.Tape();
          const id = { i: 1, t: 1 };
@@ -226,12 +229,13 @@ fn downtime_counts_from_crash_not_from_page_load() {
     assert_eq!(browser.value(&format!("{downtime_seconds} >= 3.5")), "true");
 }
 
-/// `:has()` made the browser match every element again at each change: 400 ms of each second on a slow machine.
+/// Also checks that the style sheet avoids `:has()`, which makes the browser match every element again after each
+/// change. On a slow machine, that takes 400 ms per second.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn idle_page_updates_only_node_timers() {
     let browser = Browser::start();
-    // Without heartbeats no line comes.
+    // With this timeout there is no leader and no heartbeat, so the nodes log nothing.
     let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
     let web = Web::start(&lab, &[]);
     browser.open(&web.url(1, "/"));
@@ -252,7 +256,7 @@ fn idle_page_updates_only_node_timers() {
 fn page_skips_lines_under_load_without_false_violation() {
     let (mut lab, _web, browser) = open_page_with_settings(&PATIENT);
     flood(&lab, 0..10_000);
-    // An election among the skipped lines.
+    // Force an election among the skipped lines.
     let old_leader = lab.wait_for_leader();
     lab.kill(old_leader);
     lab.start_node(old_leader);

@@ -1,4 +1,6 @@
-//! Play: a person moves each message of a story, whose lines the address holds.
+//! Tests the page (the web UI) of `client play`, where the user delivers each message by hand. A *story* is the script
+//! of commands for such a run, and is stored in the URL fragment. A *claim* is an assertion in a story, and a *level*
+//! is a puzzle story with a goal. The *ring* is the diagram of the nodes, and the *ladder* is the table of log lines.
 
 use super::*;
 
@@ -7,12 +9,12 @@ const DELETE: &str = "\u{e017}";
 const PAGE_UP: &str = "\u{e00e}";
 const PAGE_DOWN: &str = "\u{e00f}";
 
-/// The words above the ring.
+/// A JavaScript expression for the story's text above the ring.
 pub const STORY_TEXT: &str = "document.querySelector('#story').innerText";
 
 const MENU_TEXT: &str = "document.querySelector('#menu').innerText";
 
-/// The page of `client play`, with this story on it.
+/// Starts `client play`, and opens its page with this URL fragment.
 pub fn open_story(browser: &Browser, story: &str) -> ClientProcess {
     let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url.replace("#start", story));
@@ -20,12 +22,13 @@ pub fn open_story(browser: &Browser, story: &str) -> ClientProcess {
     client
 }
 
-/// The messages that wait on the ring.
+/// Returns a JavaScript condition: the messages in flight have these symbols. `?` is RequestVote, `+` is AppendEntries,
+/// `♥` is a heartbeat, and `✓` is a positive reply.
 pub fn message_symbols_are(symbols: &str) -> String {
     format!("[...document.querySelectorAll('.message text')].map(t => t.textContent).join('') === '{symbols}'")
 }
 
-/// Clicks what has this name for a screen reader, or these words.
+/// Clicks the first visible control whose accessible name or text starts with `name`.
 pub fn click(browser: &Browser, name: &str) {
     let element = format!(
         "[...document.querySelectorAll('button, a, [role=button]')].find(b => b.getClientRects().length && (b.ariaLabel || b.textContent).startsWith('{name}'))"
@@ -34,7 +37,7 @@ pub fn click(browser: &Browser, name: &str) {
     browser.run(&format!("{element}.dispatchEvent(new MouseEvent('click', {{bubbles: true, cancelable: true}}))"));
 }
 
-/// Presses Tab until the keyboard is at what has this name.
+/// Presses Tab until the focus is on a control whose accessible name or text starts with `name`.
 #[track_caller]
 fn tab_to(browser: &Browser, name: &str) {
     let focused_name = "(document.activeElement.ariaLabel || document.activeElement.textContent)";
@@ -49,7 +52,7 @@ fn tab_to(browser: &Browser, name: &str) {
     panic!("the Tab key does not reach {name:?}");
 }
 
-/// The page has stopped playing, with these words.
+/// Waits until playback has stopped and the story shows `text`.
 #[track_caller]
 fn wait_for_stop_at(browser: &Browser, text: &str) {
     browser.wait(&format!("!Page.run.player.playing && {STORY_TEXT}.includes('{text}')"));
@@ -61,7 +64,11 @@ fn clicks_deliver_messages_and_history_undoes_them() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
     assert!(browser.value(STORY_TEXT).contains("Click Run to let time pass"));
-    assert_eq!(browser.value("document.querySelector('#other').hidden"), "true", "there is no run to go back to");
+    assert_eq!(
+        browser.value("document.querySelector('#other').hidden"),
+        "true",
+        "the link to the live run must be hidden"
+    );
     for text in ["Figure 8", "Lost request", "Two of five", "make a node delete a log entry", "Find the bug"] {
         assert!(browser.value(MENU_TEXT).contains(text), "{text}");
     }
@@ -77,9 +84,9 @@ fn clicks_deliver_messages_and_history_undoes_them() {
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
     browser.wait(&message_symbols_are("++"));
-    assert_eq!(browser.value(arrow_counts), "2,0", "a message that waits is not drawn as lost");
+    assert_eq!(browser.value(arrow_counts), "2,0", "messages in flight must not be drawn as lost");
     assert!(browser.value("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
-    // A link to this moment leaves out what comes later.
+    // A link to the selected moment omits the later commands.
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
     click(&browser, "Save");
     click(&browser, "Copy a link to this moment");
@@ -125,12 +132,12 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
         .into_iter()
         .find(|(role, name)| INTERACTIVE_ROLES.contains(&&**role) && name.trim().is_empty());
     assert_eq!(unnamed_control, None);
-    // The keyboard is where the answers were, at the button that goes on.
+    // The focus has moved from the answers to the Continue button.
     assert_eq!(browser.value("document.activeElement.textContent"), "Continue");
     browser.press(SPACE);
     browser.wait("!Page.run.player.playing && Page.fold.leader(Page.run.state())?.id === 3");
 
-    // From here on by hand. Where a message is gone, the next Enter is for the next one.
+    // The script has ended, so deliver the messages by hand. After each one, the focus moves to the next message.
     tab_to(&browser, "Heartbeat from node_3");
     browser.press(ENTER);
     browser.wait(&message_symbols_are("♥♥"));
@@ -151,6 +158,7 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     assert_no_page_errors(&browser);
 }
 
+/// Figure 8 of the Raft paper. The letters (b) to (e) in this test refer to the parts of that figure.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn figure_8_story_fits_phone_and_can_branch() {
@@ -164,13 +172,13 @@ fn figure_8_story_fits_phone_and_can_branch() {
     while browser.value(&format!("{STORY_TEXT}.includes('Next story: ')")) == "false" {
         let is_visible =
             format!("scrollY === 0 && {} < {}", bottom("#ring"), "document.querySelector('footer').offsetTop");
-        assert_eq!(browser.value(&is_visible), "true", "stop {stops}: the words or the ring are out of sight");
+        assert_eq!(browser.value(&is_visible), "true", "stop {stops}: the text or the ring is off screen");
         assert_eq!(browser.value("document.documentElement.scrollWidth"), "360");
         let ring_bottom = bottom("#ring");
         assert_eq!(
             browser.value(&format!("(Page.ring ??= {ring_bottom}) === {ring_bottom}")),
             "true",
-            "stop {stops}: the ring moves"
+            "stop {stops}: the ring has moved"
         );
         browser.run("Page.stop = Page.run.view.pos");
         let has_question = browser.value("Boolean(document.querySelector('#story .buttons button'))") == "true";
@@ -180,7 +188,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     }
     assert_eq!(stops, 6);
     assert_eq!(browser.value("document.querySelector('#logs .lost').title"), "2@2 no-op");
-    // (d): the entry that was on a majority is gone.
+    // (d): the entry at index 2 has been overwritten, although a majority had stored it.
     let terms_at_index_2 = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
     assert_eq!(browser.value(terms_at_index_2), "3,3,3,3");
     assert!(browser.value(STORY_TEXT).contains("Next story: "));
@@ -189,11 +197,11 @@ fn figure_8_story_fits_phone_and_can_branch() {
     assert_eq!(browser.value(terms_at_index_2), "2,2,2,3");
     browser.run("history.back()");
     browser.wait(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
-    // A finger needs 24 px.
+    // A touch target must be at least 24 px wide.
     click(&browser, "Heartbeat from node_5");
     browser.wait("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
 
-    // The same story up to (b); there node_5 stands for election and not node_1.
+    // Go back to (b) and time out a node by hand. This creates a modified story without the later commands.
     browser.run("history.back()");
     browser.wait("location.hash === '#figure8' && Page.run.view.pos === Page.run.tape.lines.length");
     browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.words?.startsWith('# (b)')))");
@@ -204,7 +212,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     browser.run("history.back()");
     browser.wait(&format!("location.hash === '#figure8' && {STORY_TEXT}.includes('(b) node_5 has crashed')"));
 
-    // (e): the question is answered, though the log has changed since.
+    // Reach (e) by hand from the question at (c). The page still shows the answer, although the log has changed since.
     let question = "Page.run.tape.lines.find(l => l.words?.startsWith('? (c)'))";
     browser.wait(question);
     browser.run(&format!("Page.run.lookAt({question})"));
@@ -219,7 +227,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
 fn course_exercises_stop_at_required_screenshots() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
-    // Each node: its role and term, and its strings. Those that are not committed are in brackets.
+    // For each node: its role, its term and its strings. Uncommitted strings are in brackets.
     let logs = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
         ...[...row.querySelectorAll('.string')].map(at => at.matches('.solid *') ? at.innerText : `[${at.innerText}]`)].join(' ')).join(', ')";
     let same_logs = |nodes: [&str; 5], strings: &str| nodes.map(|node| format!("{node} {strings}")).join(", ");
@@ -254,7 +262,7 @@ fn course_exercises_stop_at_required_screenshots() {
         click(&browser, "all stories");
     }
 
-    // Question 2 by hand.
+    // Perform question 2 of the key/value assignment ("Lost request") by hand.
     click(&browser, "Five nodes, as in the paper");
     browser.wait("Page.run.state().nodes.length === 5");
     for name in ["Time out node_1", "Deliver all", "Append"] {
@@ -294,8 +302,8 @@ fn level_counts_moves_and_remembers_result() {
     let is_verdict_visible = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
     click(&browser, "4. Twins");
     browser.wait(&format!("{STORY_TEXT}.includes('Goal: elect two leaders')"));
-    assert_eq!(browser.value(is_verdict_visible), "false", "the judge would name the broken rule");
-    // The number is no help before the goal is reached.
+    assert_eq!(browser.value(is_verdict_visible), "false", "a visible verdict would reveal the solution");
+    // The minimum number of moves, 6, stays hidden until the goal is reached.
     assert_eq!(browser.value("document.querySelector('#ladder').innerText.includes('goal 6')"), "false");
     for node in ["node_1", "node_2", "node_3"] {
         click(&browser, &format!("Time out {node}"));
@@ -335,7 +343,7 @@ fn invalid_link_is_reported_and_link_text_is_escaped() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#lab+3;timer+1;frobnicate;timer+2");
     browser.wait(&format!("{STORY_TEXT}.includes('line 3, \"frobnicate\": unknown command')"));
-    // What stands before it is there, and goes on.
+    // The commands before the invalid line have run, and the user can continue from there.
     browser.wait(&message_symbols_are("??"));
     click(&browser, "Deliver all");
     browser.wait(&format!("Page.fold.leader(Page.run.state()) && !{STORY_TEXT}.includes('frobnicate')"));
@@ -346,7 +354,7 @@ fn invalid_link_is_reported_and_link_text_is_escaped() {
 
     let stories = ["# IMAGE;lab 3;timer 1;deliver;append 1 \"IMAGE\"", "lab 3;? IMAGE | IMAGE | b", "lab 3;IMAGE"];
     for (number, story) in stories.iter().enumerate() {
-        // Each story has its own text, so that the page of the previous one does not end the wait.
+        // Each story has a different text, so that the previous story cannot satisfy the wait below.
         let image = format!("<img src=x onerror=alert({number})>");
         let story = story.replace("IMAGE", &image);
         browser.run(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
@@ -365,17 +373,21 @@ fn claim_shows_result_and_links_to_deciding_line() {
     let _client = open_story(&browser, &format!("#lab+3;timer+1;deliver;{append}{claims};timer+1;drop+1~2"));
     let claim_symbols = "[...document.querySelectorAll('#ladder .k-claim .dot')].map(dot => dot.textContent).join('')";
     browser.wait(&format!("{claim_symbols} === '✓✗'"));
-    assert_eq!(browser.value("Page.run.tape.lines.at(-1).words"), "drop 1->2", "the story goes on");
+    assert_eq!(
+        browser.value("Page.run.tape.lines.at(-1).words"),
+        "drop 1->2",
+        "the story must continue after a failed claim"
+    );
     assert!(browser.value(STORY_TEXT).contains("This claim does not hold: never 1: LEADER STATE"));
     for name in ["holds", "does not hold"] {
         assert!(
             browser.accessible().iter().any(|(_, accessible_name)| accessible_name == name),
-            "a screen reader does not hear {name:?}"
+            "no element has the accessible name {name:?}"
         );
     }
     assert_readable_contrast(&browser);
 
-    // It stands far above them.
+    // The line that decides the claims is far above them, so the ladder must scroll to it.
     let is_deciding_line_visible = "[...document.querySelectorAll('#ladder tr.decides')].some(row => {
         const [line, ladder] = [row, document.querySelector('#ladder')].map(one => one.getBoundingClientRect());
         return row.textContent.includes('becomes leader') && line.top > ladder.top && line.bottom < ladder.bottom;
@@ -391,13 +403,13 @@ fn claim_shows_result_and_links_to_deciding_line() {
     browser
         .wait("document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')");
 
-    // What the reader does next comes after the claim.
+    // The user's next command is inserted after the selected claim.
     click(&browser, "Deliver all");
     browser.wait("location.hash.endsWith('..never.1_3A.LEADER.STATE..deliver')");
     assert_no_page_errors(&browser);
 }
 
-/// It sends Page Down and Page Up.
+/// A presenter remote sends Page Down and Page Up.
 #[test]
 #[ignore = "needs chromedriver"]
 fn presenter_remote_steps_through_story_and_stops_at_end() {
@@ -418,7 +430,7 @@ fn presenter_remote_steps_through_story_and_stops_at_end() {
         browser.press(key);
         assert_eq!(browser.value(is_at_end), "true");
     }
-    // On a list that opens the space key opens it.
+    // On a focused `<summary>`, the space key expands the section instead of controlling playback.
     browser.run("document.querySelector('#pane-play summary').focus()");
     browser.press(SPACE);
     browser.wait("document.querySelector('#pane-play details').open");
@@ -426,7 +438,8 @@ fn presenter_remote_steps_through_story_and_stops_at_end() {
     assert_no_page_errors(&browser);
 }
 
-/// A link goes through chats, wikis and mail programs. Those of an earlier version are decoded as they were then, once.
+/// Chats, wikis and mail programs may percent-encode a link. Links in the format of an earlier version must still work,
+/// and must be percent-decoded only once.
 #[test]
 #[ignore = "needs chromedriver"]
 fn plain_percent_encoded_and_legacy_links_open_same_story() {
@@ -444,7 +457,7 @@ fn plain_percent_encoded_and_legacy_links_open_same_story() {
             .collect()
     };
     let reserved_encoded: String = percent_encode(link, ";+~'!()*:=&,");
-    assert_eq!(reserved_encoded, link, "nothing in it needs a code");
+    assert_eq!(reserved_encoded, link, "the link must not contain reserved characters");
     let fully_encoded: String = percent_encode(link, "-_.");
     let legacy_link = "lab+3+pre-vote=off;timer+1;deliver+1~2;append+1+'it%27s+100%25+(mine)%3B+a%7Eb+%C3%BC%253B';\
                %23+node_1+leads:+is+*~2+a-to-b%3F";
@@ -473,7 +486,7 @@ fn user_can_switch_between_live_run_and_story() {
     browser.wait("Page.run.state().nodes.length === 3");
     click(&browser, "Back to the live run");
     browser.wait(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
-    // A link with a story opens on the page of a run too.
+    // A link to a story also works on the page of a live run.
     browser.open(&web.url(1, "/#lab+5;timer+2"));
     browser.wait(&format!("globalThis.Page?.run && {}", message_symbols_are("????")));
     click(&browser, "Back to the live run");

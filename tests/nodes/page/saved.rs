@@ -1,4 +1,5 @@
-//! The page of a saved run: as a file, and with `client web --replay`.
+//! Tests the page (the web UI) for a saved run, both as an HTML file and served by `client web --replay`. The *ladder*
+//! is the page's table of log lines.
 
 use raft_lab::event::mark::Mark;
 
@@ -27,7 +28,7 @@ fn saved_page_and_replay_match_live_run() {
     assert!(browser.value("document.querySelector('#verdict').textContent").contains("No safety violation"));
     assert!(browser.console().is_empty());
 
-    // The same lines as a log, replayed.
+    // Save the nodes' log output, and replay it.
     let log = dir.path().join("run.log");
     let lines: Vec<String> = (1..=3).flat_map(|node| lab.lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
@@ -65,8 +66,8 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     }
 }
 
-/// A saved run is opened at a moment. And a page without any line gets one that names a node without lines, and then
-/// others, while somebody scrolls.
+/// First opens a saved run at a timestamp. Then opens an empty page and adds lines to it while scrolling. The first
+/// added line refers to a node that has not logged anything yet.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn page_renders_correctly_with_incomplete_data() {
@@ -77,7 +78,8 @@ fn page_renders_correctly_with_incomplete_data() {
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
     browser.wait("Page.run.tape.lines.length > 10");
-    // In one millisecond the leader commits first; later a node commits again what it had before its restart.
+    // Within one millisecond, the leader's commit is sorted first. The fourth line is from a follower that commits the
+    // entry again after its restart.
     let commits = "Page.run.tape.lines.filter(l => l.kind === 'commit' && l.last.i === 3).map(l => l.role).join()";
     assert_eq!(browser.value(commits), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
     let save = |name: &str, lines: &str| {
@@ -107,7 +109,7 @@ fn page_renders_correctly_with_incomplete_data() {
         browser.wait(&format!("document.querySelectorAll('#ring .node').length === {node_count}"));
         assert_eq!(browser.value("document.querySelectorAll('#ladder thead .lane:not(.web)').length"), node_count);
         if node_count == "2" {
-            // Node 2 may lead, and may run: no line of its own has come.
+            // Node 2 has not logged anything, so its role and whether it is up are unknown.
             browser.wait(&caption_contains("Waiting for the first lines"));
             assert_eq!(browser.value("document.querySelectorAll('#logs .badge')[1].innerText"), "?");
         }
@@ -132,7 +134,7 @@ fn double_vote_is_flagged_with_both_lines() {
     browser.open(&url);
     browser.wait("document.querySelector('#verdict').className.includes('bad')");
     browser.wait(&caption_contains("node_2 counted 2 of 3 votes"));
-    // It shows the place by itself.
+    // The page selects the violating line automatically.
     browser.wait("document.querySelector('#ladder tr.broken.focus')");
     let flagged_lines =
         browser.value("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
@@ -179,10 +181,10 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     }
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
     assert!(Command::new(program("client")).args(arguments).output().unwrap().status.success());
-    // The page of `client columns` shows the nodes and the lines at the same moment, the last, and prints every row.
+    // The page from `client columns` opens at the last line, and includes every row when it is printed.
     browser.open(&format!("file://{}", html_file.display()));
     browser.wait("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
-    // The changed lines have no right mark.
+    // This test has edited some lines, so their checksums no longer match.
     browser.wait("document.querySelector('#verdict .words').textContent.includes('INCOMPLETE')");
     browser.run("dispatchEvent(new Event('beforeprint'))");
     let printed_rows = "[...document.querySelectorAll('#ladder .text')].map(text => text.textContent)";

@@ -1,10 +1,11 @@
-//! The page of a student's own nodes: its lines are calls.
+//! Tests the page (the web UI) for a student's Python nodes, where each line shows an XML-RPC call.
 
 use super::play::{STORY_TEXT, message_symbols_are};
 use super::*;
 use crate::common::installed::require;
 
-/// A string that only node_2 takes, and node_2 votes for two candidates. `line(node, text, members)` is a line.
+/// A script that defines the `lines` and the `verdict` of a run. Only node_2 accepts the second string, and node_2
+/// votes for two candidates in one term. `line(node, text, members)` creates a line.
 const FAULTY_RUN: &str = r#"
     const [terms, roles] = [{}, {}];
     let at = 27000000;
@@ -51,12 +52,12 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     browser.open(&format!("file://{}", html_file.display()));
     browser.wait("document.querySelector('#ladder tr.broken.focus')");
     let rows = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
-    // node_1 has started again since the first string.
+    // node_1 has restarted since it accepted the first string, so its cell is empty.
     let expected_table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
     assert_eq!(browser.value(rows), expected_table);
     let is_up_after_fault = "(state => { for (const line of Page.run.tape.lines) {
         Page.fold.apply(state, line); if (line.does === 'heal') return state.nodes[0].up; } })(Page.fold.empty(3))";
-    assert_eq!(browser.value(is_up_after_fault), "false", "a fault does not start a node");
+    assert_eq!(browser.value(is_up_after_fault), "false", "healing must not show a stopped node as up");
     let flagged_rows = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
     assert_eq!(browser.value(flagged_rows), "True,True");
     let detail = browser.value("document.querySelector('#detail').innerText");
@@ -67,7 +68,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
         let is_question_visible =
             "(box => { const [q, b] = [box.querySelector('.question'), box].map(at => at.getBoundingClientRect());
             return q.height > 0 && q.top >= b.top && q.bottom <= b.bottom + 1; })(document.querySelector('#verdict'))";
-        assert_eq!(browser.value(is_question_visible), "true", "the question is cut off at {width}");
+        assert_eq!(browser.value(is_question_visible), "true", "the question is cut off at width {width}");
     }
     browser.run("document.querySelector('#verdict button').click()");
     browser.wait("Page.run.view.focus?.raw.endsWith('votes for node_1')");
@@ -75,7 +76,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     assert_no_page_errors(&browser);
 }
 
-/// The student's file as three nodes whose time stands still.
+/// `client play FILE.py` runs the file as three nodes in virtual time. The URL holds the story (the list of steps).
 #[test]
 #[ignore = "needs chromedriver and python3"]
 fn student_node_can_be_stepped_and_reruns_on_save() {
@@ -93,6 +94,7 @@ fn student_node_can_be_stepped_and_reruns_on_save() {
         format!("[...document.querySelectorAll('#ladder .text')].some(row => row.textContent === \"{text}\")")
     };
     click(&browser, "Time out node_1");
+    // `?` is a vote request in flight, and `✓` is a positive reply.
     browser.wait(&message_symbols_are("??"));
     browser.wait(&has_row("request_vote(1, 1)"));
     click(&browser, "node_1 to node_2");
@@ -101,25 +103,25 @@ fn student_node_can_be_stepped_and_reruns_on_save() {
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
     assert!(browser.value("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
     browser.wait(&caption_contains("node_1 was elected leader of term 1"));
-    // The same story, on a text that votes for nobody.
+    // Saving a version that never grants a vote reruns the same story with the new code.
     let never_votes = correct_node.replace("        return granted", "        return False");
     assert_ne!(never_votes, correct_node);
     fs::write(&file, never_votes).unwrap();
     browser.wait("!Page.fold.leader(Page.run.state())");
     browser.wait(&has_row("False"));
-    // A text that does not start changes nothing but the words.
+    // If the saved file has a syntax error, the page reports it and keeps the last run.
     fs::write(&file, correct_node.replace("def run(self):", "def run(self:")).unwrap();
     browser.wait(&format!("{STORY_TEXT}.includes('node_JaneDoe.py does not start: SyntaxError (line ')"));
     browser.wait(&has_row("False"));
     fs::write(&file, correct_node).unwrap();
     browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
-    // A link of somebody else, whatever its port.
+    // A link pasted into the command field opens its story, even if the link has another port.
     browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
     browser.wait(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
     browser.run("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
     browser.wait(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
-    // A story of the exam opens where it is wrong.
+    // A story from the report of `client exam` opens at the violation.
     let always_votes = correct_node.replace("        return granted", "        return True");
     assert_ne!(always_votes, correct_node);
     fs::write(&file, always_votes).unwrap();

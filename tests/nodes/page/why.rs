@@ -1,4 +1,6 @@
-//! The sentence that explains the state: random stories compare each of its claims with the nodes themselves.
+//! Tests the caption, the sentence at the top of the web page that explains the state of the cluster. The main test
+//! runs random stories (scripts of commands such as `crash 1`), and compares each statement in the caption with the
+//! real state of the nodes.
 
 use raft_lab::play::{Inspector, Story};
 use raft_lab::raft::Raft;
@@ -11,7 +13,8 @@ use crate::common::web::json::Json;
 const STORY_COUNT: u64 = 75;
 const COMMANDS_PER_STORY: usize = 40;
 
-/// How the stories begin, in turn. The last ones lead to states that random commands seldom reach.
+/// The first commands of the stories, used in rotation. The later ones lead to states that random commands rarely
+/// reach.
 const OPENINGS: [&str; 16] = [
     "lab 3 pre-vote=on",
     "lab 3 pre-vote=off",
@@ -29,7 +32,7 @@ const OPENINGS: [&str; 16] = [
     "lab 3 pre-vote=off\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nsnapshot 2\nheal\nrun 5s",
     // An entry is overwritten on one of the two nodes that have it.
     "lab 5 pre-vote=off\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver 1->2\ndrop 1->*\ncrash 1\ntimer 3\ndeliver",
-    // A client sends its string again, to the next leader.
+    // A client retries its append with the next leader.
     "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nappend 2 \"x\"\ndeliver",
     "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->2\nrun 12s",
     "lab 3 pre-vote=on\ntimer 1\ndeliver 1->2\ndeliver 2->1\ncrash 2 3",
@@ -118,18 +121,18 @@ fn caption_matches_real_node_state() {
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         assert_eq!(browser.run(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
     }
-    assert_eq!(browser.value("unusedClaims()"), "", "no story made these claims");
+    assert_eq!(browser.value("unusedClaims()"), "", "no story produced these statements");
     assert_no_page_errors(&browser);
 }
 
-/// Only real nodes and clients get into these situations.
+/// These situations occur only with real nodes and clients, not in stories.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn caption_explains_held_messages_retry_and_stale_log() {
     let (mut lab, _web, browser) = open_page_with_settings(&PATIENT);
     let old_leader = lab.wait_for_leader();
     let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
-    // The field takes the longest string, and the server rejects a longer one.
+    // The input field accepts a string of the maximum length (64 KiB), and the server rejects a longer one.
     for (bytes, expected) in
         [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &is_committed_on("xx", 3))]
     {
@@ -164,7 +167,7 @@ fn caption_explains_held_messages_retry_and_stale_log() {
     browser
         .wait(&format!("document.querySelectorAll('#logs .skipped').length === 2 && {}", is_committed_on("twice", 2)));
 
-    // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win.
+    // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election.
     let new_leader = lab.wait_for_leader();
     let voter = old_leader + follower_a - new_leader;
     lab.fault(voter, "timer off").unwrap();
@@ -176,7 +179,7 @@ fn caption_explains_held_messages_retry_and_stale_log() {
     browser.wait(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
 }
 
-/// Task 1 of the key/value assignment.
+/// Follows task 1 of the key/value assignment in `client/docs/play.md`.
 #[test]
 #[ignore = "needs chromedriver"]
 fn caption_follows_each_move_and_run_lasts_until_pause() {
@@ -193,7 +196,7 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
     click(&browser, "Append");
     browser.wait(&caption_contains("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
 
-    // Run adds one command and one entry to the browser's history, however long it lasts.
+    // The Run button adds one command and one browser history entry, regardless of how long it runs.
     let history_length: usize = browser.value("history.length").parse().unwrap();
     click(&browser, "Run");
     browser.wait(&format!("/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}", is_committed_on("SET 6", 5)));
@@ -207,7 +210,7 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
         browser.wait(&caption_contains("stopped."));
         browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
     }
-    // The whole circle of a node takes a click, also if it has no fill.
+    // The whole circle of a node is clickable, even if it has no fill.
     browser.wait(
         "[...document.querySelectorAll('.node .disc')].every(disc => {
              const { x, y, width, height } = disc.getBoundingClientRect();
@@ -216,7 +219,7 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
     );
     assert_eq!(browser.value(&format!("{node_select}.value")), "4");
     click(&browser, "Time out node_4");
-    // At the end of a story, the play button is Run.
+    // At the end of a story, the play button acts like the Run button.
     click(&browser, "play");
     browser.wait(&caption_contains(
         "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term.",
@@ -225,7 +228,7 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
     click(&browser, "node_1: down");
     browser.wait(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
 
-    // A step of Run that is still being computed does not undo a change of the address.
+    // If the URL changes while a request of the Run button is pending, the late response must not undo the change.
     browser.run(
         "const real = fetch;
          globalThis.fetch = (...given) => {
@@ -238,14 +241,14 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
     browser.run("location.hash = '#figure8'; Page.finish()");
     browser.wait("location.hash === '#figure8' && story.innerText.startsWith('Figure 8')");
 
-    // If the nodes have a bug, the sentence states facts, but not the rule that the bug violates.
+    // If the nodes have an injected bug, the caption states facts, but not the rule that the bug violates.
     browser.run("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
     browser.wait("Page.run.state().nodes.length === 3");
     click(&browser, "node_2: ");
     click(&browser, "node_1: down");
     browser.wait("document.querySelector('#caption').innerText.trim() === 'node_1 is down.'");
 
-    // A stored link has the texts of its time.
+    // An old link may contain an earlier wording of a built-in story. The page still shows the story's title.
     browser.run("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
     browser.wait("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
     assert_no_page_errors(&browser);
