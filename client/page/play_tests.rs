@@ -15,6 +15,8 @@ use crate::stories::SCENARIOS;
 #[path = "../../tests/simulation/released.rs"]
 mod released;
 
+const MANUAL: &str = include_str!("../docs/play.md");
+
 /// The stories whose nodes have an injected bug. The fields are: the story's name, its saved log output in
 /// `client/wrong`, the first violated property that `client verify` reports, and the lines that violate it.
 const BUGGY_STORIES: [(&str, &str, Property, &[&str]); 5] = [
@@ -106,7 +108,7 @@ fn all_claims_in_built_in_stories_hold() {
 }
 
 #[test]
-fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() {
+fn claims_hold_in_alternative_ending_of_figure_8() {
     let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("no such built-in story").1;
     let until_question = story.split_once("\n? ").expect("the story has no question").0;
     let run = play::story(&format!(
@@ -114,6 +116,10 @@ fn the_other_ending_of_figure_8_keeps_the_entry_and_each_level_has_its_lesson() 
         alternative_ending("figure8").expect("the story has no alternative ending")
     ));
     assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()));
+}
+
+#[test]
+fn each_level_has_lesson_that_is_hidden_until_solved() {
     for (name, text) in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
         assert!(
@@ -184,8 +190,7 @@ fn claim_refers_to_page_lines() {
 }
 
 #[test]
-fn the_manual_has_all_commands() {
-    let manual = include_str!("../docs/play.md");
+fn manual_lists_all_commands() {
     let cell = |support| match support {
         play::Support::Same => "the same",
         play::Support::Differs(text) => text,
@@ -194,16 +199,24 @@ fn the_manual_has_all_commands() {
     for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
         let descriptions = [in_virtual_time.unwrap_or(play::NEVER), cell(with_processes), cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), descriptions.join(" | "));
-        assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
+        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
+}
+
+#[test]
+fn manual_lists_all_properties() {
     for property in Property::ALL {
         let row = format!("| `{}` | {property} |", property.short_name());
-        assert!(manual.contains(&row), "client/docs/play.md lacks this row:\n{row}");
+        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
+}
+
+#[test]
+fn manual_lists_all_claim_keywords() {
     for is_client in [false, true] {
         let words =
             play::fixed_words(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
-        assert!(manual.replace('\n', " ").contains(&words), "client/docs/play.md lacks these claim keywords:\n{words}");
+        assert!(MANUAL.replace('\n', " ").contains(&words), "client/docs/play.md lacks these claim keywords:\n{words}");
     }
 }
