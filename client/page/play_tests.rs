@@ -65,8 +65,9 @@ fn parse_logs(log: &str) -> Logs {
 fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
     let verdicts = judge(logs).verdicts;
     Property::ALL.iter().find_map(|property| {
-        let Verdict::Broken(broken) = &verdicts[property] else { return None };
-        let lines = broken.earlier.into_iter().chain([broken.line]).map(|line| logs.lines[line].event.to_string());
+        let Verdict::Broken(violation) = &verdicts[property] else { return None };
+        let lines =
+            violation.earlier.into_iter().chain([violation.line]).map(|line| logs.lines[line].event.to_string());
         let normalised = lines.map(|line| line.split_whitespace().skip(1).collect::<Vec<_>>().join(" "));
         Some((*property, normalised.collect()))
     })
@@ -132,7 +133,7 @@ fn each_level_has_lesson_that_is_hidden_until_solved() {
 /// Compares the files in `client/wrong` with the output of the buggy stories. To regenerate the files, run
 /// `UPDATE_WRONG=1 cargo test --bin client wrong`, and review the diff.
 #[test]
-fn wrong_logs_match_their_stories() {
+fn logs_in_client_wrong_match_buggy_stories() {
     for (story, file, ..) in BUGGY_STORIES {
         let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("no such built-in story").1;
         let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("the story has no question");

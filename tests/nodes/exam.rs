@@ -99,7 +99,7 @@ fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], s
         fs::write(&file, &node.code).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
         command.arg(file);
     }
-    let output = output(&mut command);
+    let output = run_to_completion(&mut command);
     let report = String::from_utf8_lossy(&output.stderr).into_owned();
     let csv = String::from_utf8_lossy(&output.stdout);
     let mut rows = csv.lines().map(|row| row.split(',').map(str::to_string).collect::<Vec<_>>());
@@ -165,14 +165,16 @@ fn exam_command() -> Command {
     command
 }
 
-fn output(command: &mut Command) -> Output {
+fn run_to_completion(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
 /// Creates a virtual environment with this file in its `site-packages`. Returns the directory of its `python3`.
 fn create_venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     let venv = dir.path().join("venv");
-    assert!(output(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success());
+    assert!(
+        run_to_completion(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success()
+    );
     let python_lib = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
     fs::write(python_lib.join("site-packages").join(name), code).unwrap();
     venv.join("bin")
@@ -182,10 +184,11 @@ fn create_venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
 fn assert_verdicts(nodes: &[Variant], seed: u64) {
     let seed = seed.to_string();
     let check_variant = |node: &Variant| {
-        let results = run_exam([node], &node.checks, &seed);
-        let has_mismatch = node.checks.iter().any(|check| results.verdict(node.name, check) != node.expected);
-        let verdict_error = has_mismatch.then(|| format!("expected the verdict {}\n{}", node.expected, results.report));
-        let story_error = results
+        let verdicts = run_exam([node], &node.checks, &seed);
+        let has_mismatch = node.checks.iter().any(|check| verdicts.verdict(node.name, check) != node.expected);
+        let verdict_error =
+            has_mismatch.then(|| format!("expected the verdict {}\n{}", node.expected, verdicts.report));
+        let story_error = verdicts
             .report
             .split("\nFAIL  ")
             .skip(1)
@@ -239,8 +242,9 @@ fn decode_story_link(link: &str) -> String {
 #[ignore = "needs python3"]
 fn correct_node_passes_all_checks() {
     // The node must also pass with the much shorter timeouts of the Raft paper.
-    let paper = Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
-    let verdicts = run_exam([&correct_variant("good"), &paper], &[], "");
+    let paper_timeouts =
+        Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
+    let verdicts = run_exam([&correct_variant("good"), &paper_timeouts], &[], "");
     assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
     for text in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
         assert!(verdicts.report.contains(text), "{}", verdicts.report);
@@ -280,13 +284,13 @@ fn verdicts_do_not_depend_on_machine_load() {
     let run_exam_csv = || {
         let mut shell = Command::new("sh");
         shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(program("client")).stdin(Stdio::null());
-        let exam_output = output(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
+        let exam_output = run_to_completion(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
         String::from_utf8(exam_output.stdout).unwrap()
     };
     let first = run_exam_csv();
     let keep_spinning = Arc::new(());
-    let stop_signal = Arc::downgrade(&keep_spinning);
-    thread::spawn(move || while stop_signal.strong_count() > 0 {});
+    let spin_guard = Arc::downgrade(&keep_spinning);
+    thread::spawn(move || while spin_guard.strong_count() > 0 {});
     let second = run_exam_csv();
     drop(keep_spinning);
     assert!(first.lines().count() > nodes.len(), "{first}");

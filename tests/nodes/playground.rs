@@ -110,7 +110,7 @@ fn single_file_page_works_offline_and_matches_client() {
 }
 
 #[test]
-fn build_script_rejects_invalid_or_foreign_output_file() {
+fn build_script_rejects_bad_output_path_without_overwriting() {
     let dir = TempDir::new();
     fs::write(dir.path().join("thesis.html"), "<p>mine").unwrap();
     for (arguments, expected) in [

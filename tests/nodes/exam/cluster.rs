@@ -116,13 +116,13 @@ fn restart_loads_latest_version_of_file() {
 #[test]
 #[ignore = "needs python3"]
 fn exception_is_shown_on_page_and_in_terminal() {
-    let dying_thread = variant("heartbeats_end").code;
-    let dying_thread = dying_thread.replace("(6, 10), 2", "(1, 2), 0.3");
+    let crashing_node = variant("heartbeats_end").code;
+    let crashing_node = crashing_node.replace("(6, 10), 2", "(1, 2), 0.3");
     let extra_argument = "-             answers = self.everyone('heartbeat', entry)\n\
                 +             answers = self.everyone('heartbeat', self.term, entry)";
     for (code, exception) in [
-        (&dying_thread, "socket.gaierror"),
-        (&apply_change(&dying_thread, extra_argument, "more"), "xmlrpc.client.Fault"),
+        (&crashing_node, "socket.gaierror"),
+        (&apply_change(&crashing_node, extra_argument, "more"), "xmlrpc.client.Fault"),
     ] {
         let mut cluster = StudentCluster::start(code);
         cluster.wait_for_lines(1, "now a leader");
@@ -131,7 +131,7 @@ fn exception_is_shown_on_page_and_in_terminal() {
         let output = cluster.output();
         assert!(output.contains("node_JaneDoe.py\", line ") && !output.contains("client.py"), "{output}");
         let row = format!(r#""kind":"raised","call":"{exception} (line "#);
-        let message = if code == &dying_thread { "died from an exception" } else { "heartbeat() of node_" };
+        let message = if code == &crashing_node { "died from an exception" } else { "heartbeat() of node_" };
         let started_at = Instant::now();
         let mut updates = String::new();
         while !(updates.contains(&row) && updates.contains(message)) {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::thread;
 
-use super::{CORRECT_NODE, apply_change, exam_command, output};
+use super::{CORRECT_NODE, apply_change, exam_command, run_to_completion};
 use crate::common::TempDir;
 use crate::common::played::{failed, text};
 
@@ -49,7 +49,7 @@ fn write_file(dir: &TempDir, name: &str, code: &str) -> PathBuf {
 
 /// Runs `client exam --only ARGUMENTS…` in `dir`. The first argument is the list of checks.
 fn run_checks(dir: &TempDir, arguments: &[&str]) -> Output {
-    output(exam_command().current_dir(dir.path()).arg("--only").args(arguments))
+    run_to_completion(exam_command().current_dir(dir.path()).arg("--only").args(arguments))
 }
 
 #[track_caller]
@@ -75,7 +75,7 @@ fn usage_error_prints_one_line() {
     ] {
         failed(&run_checks(&dir, arguments), 2, expected);
     }
-    let without_python = output(exam_command().arg(dir.path().join("good.py")).env("PATH", dir.path()));
+    let without_python = run_to_completion(exam_command().arg(dir.path().join("good.py")).env("PATH", dir.path()));
     failed(&without_python, 2, &["exam needs python3"]);
 }
 

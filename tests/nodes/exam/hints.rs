@@ -4,8 +4,8 @@
 use std::fs;
 
 use super::{
-    CORRECT_NODE, Variant, apply_change, collect_failures, correct_variant, create_venv_with, exam_command, output,
-    run_exam, variant,
+    CORRECT_NODE, Variant, apply_change, collect_failures, correct_variant, create_venv_with, exam_command, run_exam,
+    run_to_completion, variant,
 };
 use crate::common::TempDir;
 use crate::common::played::text;
@@ -64,7 +64,7 @@ fn exam_warns_about_third_party_import() {
     let mut command = exam_command();
     command.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
     let (result, warning) =
-        (output(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
+        (run_to_completion(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
     assert!(text(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
     assert!(text(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
 }

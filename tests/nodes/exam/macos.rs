@@ -7,7 +7,7 @@ use std::process::Command;
 
 use super::cluster::StudentCluster;
 use super::held::{play_story, run_with_story};
-use super::{client_command, create_venv_with, output};
+use super::{client_command, create_venv_with, run_to_completion};
 use crate::common::TempDir;
 use crate::common::played::text;
 
@@ -24,8 +24,8 @@ def call():
 
 #[track_caller]
 fn assert_prints(code: &str, line: &str) {
-    let stdout = play_story(&format!("{PRELUDE}{code}\n"), "lab 3\nrun 4s", false);
-    assert!(stdout.contains(&format!("node_1 prints {line}\n")), "{stdout}");
+    let output = play_story(&format!("{PRELUDE}{code}\n"), "lab 3\nrun 4s", false);
+    assert!(output.contains(&format!("node_1 prints {line}\n")), "{output}");
 }
 
 /// Asserts that the node prints `line` both in virtual time (`client play`) and in real time (`client cluster`).
@@ -119,7 +119,7 @@ fn exam_modules_load_without_select_poll() {
     let code = "import select; vars(select).pop('poll', None); from held import node; node.load()";
     let mut python = Command::new("python3");
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
-    let result = output(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
+    let result = run_to_completion(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
     assert!(result.status.success(), "{}", text(&result.stderr));
 }
 
@@ -177,7 +177,7 @@ fn each_node_has_its_own_temporary_directory() {
     let dir = TempDir::new();
     let (target, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
     fs::create_dir(&target).unwrap();
-    assert!(output(Command::new("ln").arg("-s").args([&target, &link])).status.success());
+    assert!(run_to_completion(Command::new("ln").arg("-s").args([&target, &link])).status.success());
     let code = "import multiprocessing.connection, tempfile
 multiprocessing.connection.Listener().close()
 print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
@@ -201,8 +201,8 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
 fn only_exam_modules_have_cached_bytecode() {
     let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
-    let stdout = play_story(code, "lab 3", true);
-    assert!(stdout.contains("node_1 prints True True\n"), "{stdout}");
+    let output = play_story(code, "lab 3", true);
+    assert!(output.contains("node_1 prints True True\n"), "{output}");
 }
 
 /// Without `TZ` a node would use the machine's time zone, which on a laptop is rarely UTC.

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{CORRECT_NODE, exam_command, output};
+use super::{CORRECT_NODE, exam_command, run_to_completion};
 use crate::common::TempDir;
 use crate::common::played::text;
 
@@ -21,8 +21,9 @@ fn write_files(dir: &Path, files: &[(&str, &str)]) {
 /// Runs the check `starts` on `input_path`, and returns the report and the CSV. If `csv_path` is `-`, the CSV goes to
 /// stdout and the report to stderr.
 fn grade(dir: &TempDir, csv_path: &str, input_path: &str) -> (String, String) {
-    let result =
-        output(exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", csv_path, input_path]));
+    let result = run_to_completion(
+        exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", csv_path, input_path]),
+    );
     let (stderr, stdout) = (text(&result.stderr).to_string(), text(&result.stdout).to_string());
     match csv_path {
         "-" => (stderr, stdout),
@@ -114,7 +115,13 @@ fn csv_has_same_log_last_and_is_replaced_unless_edited() {
     let dir = TempDir::new();
     let read_csv = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
     let run = |checks| {
-        output(exam_command().current_dir(dir.path()).args(["--only", checks, "--csv", "grades.csv", "a.zip"]))
+        run_to_completion(exam_command().current_dir(dir.path()).args([
+            "--only",
+            checks,
+            "--csv",
+            "grades.csv",
+            "a.zip",
+        ]))
     };
     write_files(dir.path(), &[("a.zip", "PK")]);
     for (checks, header) in [

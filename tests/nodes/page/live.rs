@@ -198,13 +198,13 @@ fn replay_describes_last_event_and_its_steps() {
     let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
     assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
     // The crash fault and the process exit are logged in the same millisecond.
-    let crash_headline = "(tape => {
+    let caption_after_crash = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
             { at: 2, node: 1, term: 1, role: 'LEADER', kind: 'fault', does: 'crash' },
             { at: 2, node: 0, kind: 'webLost', peer: 1, down: true }]);
         return Page.headline(tape.head, Page.lastEvent(tape, 3, tape.head), null);
     })(new Page.Tape())";
-    assert_eq!(browser.value(crash_headline), "The leader, node_1, stopped. No node is up.");
+    assert_eq!(browser.value(caption_after_crash), "The leader, node_1, stopped. No node is up.");
     // Heartbeats do not split the collapsed row of a busy run.
     browser.run(
         "Page.busy = new Page.Tape();

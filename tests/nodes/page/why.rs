@@ -71,11 +71,11 @@ fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> Strin
 
 /// Returns a node's real state as a JavaScript object.
 fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
-    let entry_json = |Entry { id, command, .. }: &Entry| match command {
+    let format_entry = |Entry { id, command, .. }: &Entry| match command {
         EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
         _ => format!("{{i: {}, t: {}, w: 'no-op'}}", id.index, id.term),
     };
-    let log = disk.entries.iter().map(entry_json).collect::<Vec<_>>().join(", ");
+    let log = disk.entries.iter().map(format_entry).collect::<Vec<_>>().join(", ");
     let volatile_state = raft.map_or("up: false".to_string(), |raft| {
         // No method returns the votes of a candidate, but `Debug` shows them: `ballots: {NodeId(1): true, …}`.
         let debug = format!("{raft:?}");
