@@ -276,6 +276,7 @@ fn each_node_gets_expected_verdict() {
 #[ignore = "long, needs python3"]
 fn verdicts_do_not_depend_on_machine_load() {
     let dir = TempDir::new();
+    // Even with `FULL=1`, only every eleventh variant is tested.
     let nodes = sample(variants().into_iter().step_by(11), 1, seed());
     for node in &nodes {
         println!("{}", node.name);
@@ -288,6 +289,7 @@ fn verdicts_do_not_depend_on_machine_load() {
         String::from_utf8(exam_output.stdout).unwrap()
     };
     let first = run_exam_csv();
+    // Keep one core busy until `keep_spinning` is dropped.
     let keep_spinning = Arc::new(());
     let spin_guard = Arc::downgrade(&keep_spinning);
     thread::spawn(move || while spin_guard.strong_count() > 0 {});

@@ -1,5 +1,5 @@
 //! Tests `client cluster FILE.py`, which runs a student's Python file as three nodes in real time. It must flag
-//! violations of the lab's rules, and must never flag a correct node.
+//! violations of the assignment's rules, and must never flag a correct node.
 
 use std::env;
 use std::fs;
@@ -196,6 +196,7 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
     let mut append_count = 0;
     while started_at.elapsed() < duration {
         let (target, peer) = (1 + rng.below(3), 1 + rng.below(2));
+        // Skip `target`, so that `peer` is one of the other two nodes.
         let peer = if peer < target { peer } else { peer + 1 };
         let fault = |fault_text: String| format!(r#"{{"node":"{target}","fault":"{fault_text}"}}"#);
         let (path, body) = match rng.below(16) {

@@ -102,6 +102,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
     assert!(report.contains("node_1 prints: SyntaxError (line 2): "), "{report}");
 }
 
+/// The exit code is 0 if all checks pass, and 3 if none fails but some are inconclusive (`-` in the CSV).
 #[test]
 #[ignore = "needs python3"]
 fn exit_code_and_csv_reflect_verdicts() {

@@ -248,7 +248,7 @@ fn dropped_message_raises_socket_timeout() {
 #[test]
 #[ignore = "needs python3"]
 fn busy_wait_loop_is_throttled() {
-    // The counter is a module attribute, because a loop that changes a variable is treated as a calculation.
+    // The client throttles only loops that change no variable. It ignores module attributes such as `sys.passes`.
     let loop_start = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
     let output = play_story(&format!("{loop_start}    scheduler.run()\n"), "lab 3\nrun 21s", false);

@@ -21,6 +21,7 @@ fn report_names_cause_of_failure() {
         correct_variant("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
     let excessive_printing =
         "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
+    // Each case has a node, the check to run, and the text that the report must contain.
     let cases = [
         (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
         (

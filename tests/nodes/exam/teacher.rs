@@ -97,7 +97,7 @@ fn renamed_file_is_graded_and_archive_gets_row() {
     );
     let rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
     assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{rows}"));
-    // Unlike a `.py` file, these files do not make the exam skip subdirectories. A `.py` next to them is graded too.
+    // Next to `.py.txt` and `.zip` files, the exam still finds a student's directory, and also a `.py` file.
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
         write_files(dir.path(), &[(file, CORRECT_NODE)]);
         assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{rows}"));

@@ -39,7 +39,7 @@ const OPENINGS: [&str; 16] = [
     "lab 5 pre-vote=on\ntimer 1\ndeliver\ncut *->4 4->* *->5 5->*\nrun 12s",
 ];
 
-/// Returns a random command, which may be impossible at this point of the story.
+/// Returns a random command, which may be invalid at this point of the story. `number` makes appended strings unique.
 fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> String {
     let size = cluster.nodes().count() as u64;
     let (node, peer) = (1 + rng.below(size), 1 + rng.below(size));
