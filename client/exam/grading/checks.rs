@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::result::{CheckError, CheckResult};
-use super::{runs, same_log, single_node, start, votes};
+use super::{same_log, single_node, startup, three_nodes, votes};
 use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,21 +28,21 @@ const fn check(group: Group, name: &'static str, run: fn(&mut World) -> CheckRes
 }
 
 pub const CHECKS: [Check; 15] = [
-    check(Group::Start, "starts", start::starts),
-    check(Group::Lab, "typical-run", runs::typical_run),
-    check(Group::Lab, "split-vote", runs::split_vote),
-    check(Group::Lab, "dead-leader", runs::dead_leader),
-    check(Group::Lab, "dead-follower", runs::dead_follower),
+    check(Group::Start, "starts", startup::starts),
+    check(Group::Lab, "typical-run", three_nodes::typical_run),
+    check(Group::Lab, "split-vote", three_nodes::split_vote),
+    check(Group::Lab, "dead-leader", three_nodes::dead_leader),
+    check(Group::Lab, "dead-follower", three_nodes::dead_follower),
     check(Group::Advanced, "same-log", same_log::same_log),
     check(Group::Advanced, "votes", votes::votes),
     check(Group::Advanced, "majority", single_node::majority),
     check(Group::Advanced, "honest-answers", single_node::honest_answers),
     check(Group::Advanced, "one-follower", single_node::one_follower),
     check(Group::Advanced, "mid-round", single_node::mid_round),
-    check(Group::Advanced, "survives", runs::survives),
-    check(Group::Advanced, "output", runs::output),
+    check(Group::Advanced, "survives", three_nodes::survives),
+    check(Group::Advanced, "output", three_nodes::output),
     check(Group::Note, "old-term", votes::old_term),
-    check(Group::Note, "alone", runs::alone),
+    check(Group::Note, "alone", three_nodes::alone),
 ];
 
 pub struct CheckOutcome {

@@ -1,19 +1,19 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
 //! `submissions` finds the files, and `queue` runs the checks on them. The checks are listed in `checks` and
-//! implemented in `start`, `runs`, `same_log`, `votes` and `single_node`. They control the nodes through `trial`.
+//! implemented in `startup`, `three_nodes`, `same_log`, `votes` and `single_node`. They control the nodes through `trial`.
 //! `report` formats the results, and `story` shrinks the story that reproduces a failed check.
 
 mod checks;
 mod queue;
 mod report;
 mod result;
-mod runs;
 mod same_log;
 mod single_node;
-mod start;
+mod startup;
 mod story;
 mod submissions;
+mod three_nodes;
 mod trial;
 mod votes;
 

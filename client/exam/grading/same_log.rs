@@ -4,7 +4,7 @@
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult};
-use super::runs::start_with_leader;
+use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::Exchange;

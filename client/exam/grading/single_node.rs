@@ -4,7 +4,7 @@
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult, proof_lines};
-use super::start::start_trial;
+use super::startup::start_trial;
 use super::trial::{ELECTION_LIMIT, TEST_STRING, Trial};
 use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, ensure_lab_vote_responses, wait_for_vote_requests};
 use crate::exam::student::history::Exchange;

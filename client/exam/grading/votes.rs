@@ -4,7 +4,7 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult};
-use super::start::start_trial;
+use super::startup::start_trial;
 use super::trial::{ELECTION_LIMIT, Trial};
 use crate::exam::student::history::Exchange;
 use crate::exam::student::world::World;

@@ -5,12 +5,12 @@
 //! - Virtual time, for `client play` and `client exam`: the nodes are *held*, meaning that their time advances only
 //!   when a story says so. `world` controls them, each loads the Python modules in `held/` before the student's file,
 //!   and `held_output` reads their output.
-//! - Both modes: `message` parses HTTP, and `traceback` parses exceptions. `history` records the run, `rules` checks
+//! - Both modes: `http_message` parses HTTP, and `traceback` parses exceptions. `history` records the run, `rules` checks
 //!   it, and `page_writer` converts it for the page.
 
 mod held_output;
 pub mod history;
-mod message;
+mod http_message;
 pub mod network;
 pub mod output;
 pub mod page_writer;

@@ -15,7 +15,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
 use super::history::{Caller, Exchange, History, LinkFault, NodeState, RunEvent};
-use super::message::HttpMessage;
+use super::http_message::HttpMessage;
 use super::stopwatch::Stopwatch;
 use super::traceback::PrintedException;
 use crate::net::thread::start_thread;

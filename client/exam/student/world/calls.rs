@@ -7,7 +7,7 @@ use raft_lab::types::NodeId;
 use super::connections::{DatagramPorts, HeldConnection, HeldMessage, LAB_PORT, MessageKind};
 use super::{Halt, RESPONSE_TICKS, World};
 use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
-use crate::exam::student::message::HttpMessage;
+use crate::exam::student::http_message::HttpMessage;
 
 /// Shows bytes that are no XML-RPC as a call.
 fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {

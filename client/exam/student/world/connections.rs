@@ -7,7 +7,7 @@ use raft_lab::play::network::Pending;
 use raft_lab::types::NodeId;
 
 use crate::exam::student::history::Caller;
-use crate::exam::student::message::HttpMessage;
+use crate::exam::student::http_message::HttpMessage;
 
 /// The lab's port.
 pub const LAB_PORT: u16 = 1234;

@@ -6,7 +6,7 @@
 //! and report the node as *idle* when all its threads are blocked.
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
-//! - `turns` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
+//! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
 //! - `player` plays stories: `commands` executes commands, `claims` checks claims, and `version` detects file changes.
 //! - `limits` aborts a story that uses too many resources.
 
@@ -19,7 +19,7 @@ mod fork_server;
 mod limits;
 pub mod player;
 mod processes;
-mod turns;
+mod scheduler;
 mod version;
 
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult, inconclusive, proof_lines};
-use super::start::{start_trial, wait_until_serving};
+use super::startup::{start_trial, wait_until_serving};
 use super::trial::{ELECTION_LIMIT, TEST_STRING, Trial};
 use super::votes::ensure_lab_vote_responses;
 use crate::exam::student::ALL_NODES;
