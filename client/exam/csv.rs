@@ -2,9 +2,9 @@
 
 /// A row, as in RFC 4180.
 pub fn format_row(cells: &[impl AsRef<str>]) -> String {
-    let quoted = cells.iter().map(AsRef::as_ref).map(|cell| match cell.contains([',', '"', '\n', '\r']) {
+    let escaped_cells = cells.iter().map(AsRef::as_ref).map(|cell| match cell.contains([',', '"', '\n', '\r']) {
         true => format!("\"{}\"", cell.replace('"', "\"\"")),
         false => cell.to_string(),
     });
-    quoted.collect::<Vec<_>>().join(",") + "\r\n"
+    escaped_cells.collect::<Vec<_>>().join(",") + "\r\n"
 }

@@ -24,10 +24,10 @@ pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Fai
         ));
     }
     let python = Python::require("play FILE.py")?;
-    let player = || StudentPlayer::new(&python, path);
+    let new_player = || StudentPlayer::new(&python, path);
     let fragment = match story {
         ["-"] => {
-            let (story, mut player) = (stories::read(io::stdin().lock(), "standard input")?, player()?);
+            let (story, mut player) = (stories::read(io::stdin().lock(), "standard input")?, new_player()?);
             return if arguments.has("--json") {
                 print(&player.play(&story).to_string())
             } else {
@@ -42,7 +42,7 @@ pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Fai
             )));
         }
     };
-    let (player, version) = (player()?, &python.version);
+    let (player, version) = (new_player()?, &python.version);
     print(&format!(
         "Python {version} runs {file} unchanged, as three nodes, with your permissions. Nothing moves unless you \
          move it\n"
@@ -54,8 +54,9 @@ pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Fai
 fn story_fragment(story: &str) -> Result<String, Failure> {
     let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
     // A story has several lines or begins with `lab`. So `story.txt` is no link, also if the file is missing.
-    let is_encoded =
-        fragment.strip_prefix(link::STORY_PREFIX).is_some_and(|code| code.contains("..") || code.starts_with("lab"));
+    let is_encoded = fragment
+        .strip_prefix(link::STORY_PREFIX)
+        .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));
     let is_link = (is_encoded || story.contains('#')) && !Path::new(story).is_file();
     if is_link || STUDENT_STORIES.iter().any(|(name, _)| *name == story) {
         return match link::resolve(fragment, &[STUDENT_STORIES]) {
@@ -63,14 +64,14 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
             None => Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string())),
         };
     }
-    let open = File::open(story).map_err(|error| {
+    let file = File::open(story).map_err(|error| {
         let names = STUDENT_STORIES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         let reason = container::explain_error(&error);
         Failure::Usage(format!(
             "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
         ))
     });
-    Ok(link::address(&stories::read(open?, story)?))
+    Ok(link::address(&stories::read(file?, story)?))
 }
 
 fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
@@ -80,10 +81,10 @@ fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     player.run_story(story);
     player.run.lines.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
     player.in_flight_lines().try_for_each(|message| print(&format!("under way  {message}\n")))?;
-    for (Violation { message: what, rule, .. }, _) in player.run.broken_rules() {
-        print(&format!("✗ {what}\n  {rule}\n"))?;
+    for (Violation { message, rule, .. }, _) in player.run.violations() {
+        print(&format!("✗ {message}\n  {rule}\n"))?;
     }
-    let failed = player.run.failed_claims.iter().map(|(_, errors)| errors);
-    let errors: Vec<String> = failed.chain(&player.run.error).cloned().collect();
+    let claim_errors = player.run.failed_claims.iter().map(|(_, error)| error);
+    let errors: Vec<String> = claim_errors.chain(&player.run.error).cloned().collect();
     if errors.is_empty() { Ok(()) } else { Err(Failure::Failed(errors.join("\n"))) }
 }

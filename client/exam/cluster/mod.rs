@@ -22,23 +22,23 @@ use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
-use student_nodes::{FRAME_INTERVAL, StudentNodes};
+use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 
 /// After this many updates of the page the run is judged.
-const FRAMES_PER_CHECK: u32 = 20;
+const PAGE_UPDATES_PER_CHECK: u32 = 20;
 
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error| Failure::Usage(format!("{file}: {error}"));
     let path = path::absolute(file).and_then(|path| fs::read(&path).map(|_| path)).map_err(usage_error)?;
-    let (colors, python) = (palette::from_arguments(arguments)?, Python::require("cluster FILE")?);
-    let (quit, quit_receiver) = sync_channel(1);
-    let quit_on_error = quit.clone();
+    let (use_colours, python) = (palette::from_arguments(arguments)?, Python::require("cluster FILE")?);
+    let (quit_sender, quit_receiver) = sync_channel(1);
+    let quit_on_error = quit_sender.clone();
     let print_output = move |node: NodeId, line: Option<&str>| {
-        let name = format!("{node}  |");
-        let name = if colors { palette::paint(node, &name) } else { name };
+        let prefix = format!("{node}  |");
+        let prefix = if use_colours { palette::paint(node, &prefix) } else { prefix };
         let exit_message =
             || format!("client  | {node} has exited; type start {} to reload the file and restart it\n", node.0);
-        if print(&line.map_or_else(exit_message, |line| format!("{name} {line}\n"))).is_err() {
+        if print(&line.map_or_else(exit_message, |line| format!("{prefix} {line}\n"))).is_err() {
             let _ = quit_on_error.try_send(());
         }
     };
@@ -46,10 +46,12 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let source_path = path.clone();
     let processes = Arc::new(Mutex::new(Processes::new(&python, path, &network, &Arc::new(output))?));
     let (nodes, cluster) = (StudentNodes { network, processes }, Cluster::of_size(3).map_err(Failure::Usage)?);
-    let (page_nodes, message) = (nodes.clone(), |_| "restarted with the current version of the file".to_string());
-    let start =
-        Box::new(move |node| page_nodes.start(&[node], &[]).map(message).map_err(|err| err.message().to_string()));
-    let page = server::serve_cluster(&cluster, arguments, start, Box::new(nodes.clone()))?;
+    let (page_nodes, success_message) =
+        (nodes.clone(), |_| "restarted with the current version of the file".to_string());
+    let start_node = Box::new(move |node| {
+        page_nodes.start(&[node], &[]).map(success_message).map_err(|error| error.message().to_string())
+    });
+    let page = server::serve_cluster(&cluster, arguments, start_node, Box::new(nodes.clone()))?;
     let help = format!(
         "client  | commands to type here: stop 1 (kill node 1), start 1 (reload the file and restart it), quit
 client  | the page of this run, for a browser: {}\n",
@@ -60,7 +62,7 @@ client  | the page of this run, for a browser: {}\n",
     nodes.start(&ALL_NODES, &[])?;
     let console_nodes = nodes.clone();
     console::listen(move |command| match command {
-        ConsoleCommand::Quit => quit.send(()).is_err(),
+        ConsoleCommand::Quit => quit_sender.send(()).is_err(),
         ConsoleCommand::Eof => false,
         ConsoleCommand::Stop(node) if console_nodes.network.is_running(node) => {
             console_nodes.processes().stop(node);
@@ -80,11 +82,11 @@ fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Recei
     let mut page_writer = PageWriter::new(nodes.network.clock.started_at());
     // For each broken rule: when it was found, in seconds after the start; what has happened; and its data for the
     // page.
-    let mut broken: Vec<(f64, String, Json)> = Vec::new();
+    let mut known_violations: Vec<(f64, String, Json)> = Vec::new();
     let (mut source, mut saved_at) = (Vec::new(), 0.0);
     loop {
-        for _ in 0..FRAMES_PER_CHECK {
-            if quit_receiver.recv_timeout(FRAME_INTERVAL).is_ok() {
+        for _ in 0..PAGE_UPDATES_PER_CHECK {
+            if quit_receiver.recv_timeout(PAGE_UPDATE_INTERVAL).is_ok() {
                 return Ok(());
             }
             tape.push(page_writer.drain_lines(&mut nodes.network.history()));
@@ -94,22 +96,23 @@ fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Recei
             (source, saved_at) = (current_source, now);
         }
         let history = nodes.network.history();
-        let (found, silence, mut remark) = (history.check_live(now), history.check_silence(now), history.warnings());
+        let (new_violations, silence, mut remark) =
+            (history.check_live(now), history.check_silence(now), history.warnings());
         // When all nodes run the newly saved file, the rules that the old one broke are forgotten.
         let all_restarted = history.started_at.values().all(|started_at| *started_at > saved_at);
         drop(history);
-        broken.retain(|(at, ..)| !all_restarted || *at > saved_at);
-        for found in found {
-            if broken.iter().any(|(_, message, _)| *message == found.message) {
+        known_violations.retain(|(found_at, ..)| !all_restarted || *found_at > saved_at);
+        for violation in new_violations {
+            if known_violations.iter().any(|(_, message, _)| *message == violation.message) {
                 continue;
             }
-            let rule = found.rule.replace('\n', "\nclient  | ");
-            print(&format!("client  | ✗ {}\nclient  |   {rule}\n", found.message))?;
-            let data = page_writer.violation_json(&found);
-            broken.push((now, found.message, data));
+            let rule = violation.rule.replace('\n', "\nclient  | ");
+            print(&format!("client  | ✗ {}\nclient  |   {rule}\n", violation.message))?;
+            let json = page_writer.violation_json(&violation);
+            known_violations.push((now, violation.message, json));
         }
         let silence = silence.map(|silence| page_writer.violation_json(&silence));
-        let violations = broken.iter().map(|(.., data)| data.clone()).chain(silence).collect();
+        let violations = known_violations.iter().map(|(.., json)| json.clone()).chain(silence).collect();
         if !ALL_NODES.iter().any(|node| nodes.network.is_running(*node)) {
             remark = "no node is running; see their output above".to_string();
         }

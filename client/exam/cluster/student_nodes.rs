@@ -20,13 +20,13 @@ use crate::server::pool::WriterPool;
 use crate::terminal::output::Failure;
 
 /// How often the page gets the calls.
-pub const FRAME_INTERVAL: Duration = Duration::from_millis(50);
+pub const PAGE_UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two searches for the leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of is_leader().
 const IS_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout of leader_receive_log().
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const APPEND_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub struct StudentNodes {
@@ -50,20 +50,22 @@ impl StudentNodes {
     fn apply_fault(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
         match fault {
             Fault::Cut { way, peers } => {
-                let links = &mut self.record(node, fault).link_faults;
+                let links = &mut self.record_fault(node, fault).link_faults;
                 links.extend(peers.iter().filter(|_| *way != Way::From).map(|peer| ((node, *peer), LinkFault::Cut)));
                 links.extend(peers.iter().filter(|_| *way != Way::To).map(|peer| ((*peer, node), LinkFault::Cut)));
             }
             Fault::Delay { peer, by } => {
-                _ = self.record(node, fault).link_faults.insert((node, *peer), LinkFault::Delay(*by))
+                _ = self.record_fault(node, fault).link_faults.insert((node, *peer), LinkFault::Delay(*by))
             }
-            Fault::Heal => self.record(node, fault).link_faults.retain(|(from, to), _| *from != node && *to != node),
+            Fault::Heal => {
+                self.record_fault(node, fault).link_faults.retain(|(from, to), _| *from != node && *to != node)
+            }
             Fault::Crash { back_after: None } => {
-                drop(self.record(node, fault));
+                drop(self.record_fault(node, fault));
                 self.processes().stop(node);
             }
             Fault::Pause { lasts } => {
-                drop(self.record(node, fault));
+                drop(self.record_fault(node, fault));
                 self.processes().pause(node, *lasts).map_err(|error| NoAnswer::declined(error.message()))?;
             }
             Fault::Loss { .. }
@@ -78,9 +80,9 @@ impl StudentNodes {
     }
 
     /// Adds the fault to the history, and returns the history still locked. [`Processes`] takes the same lock.
-    fn record(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
+    fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
-        history.record_disturbance(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
+        history.record_disruption(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
         history
     }
 }
@@ -92,13 +94,14 @@ impl Nodes for StudentNodes {
         let is_leader = |node: &NodeId| {
             self.network.is_serving(*node) && call_node(*node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT).is_truthy()
         };
-        let started = Instant::now();
-        while started.elapsed() < APPEND_TIMEOUT {
+        let started_at = Instant::now();
+        while started_at.elapsed() < APPEND_TIMEOUT {
             if let Some(leader) = ALL_NODES.into_iter().find(is_leader) {
-                let call = call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], CALL_TIMEOUT);
+                let call =
+                    call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPEND_CALL_TIMEOUT);
                 let reason = || format!("{leader} says {}", call.response_text());
                 // The page first gets the calls, and then the answer.
-                thread::sleep(2 * FRAME_INTERVAL);
+                thread::sleep(2 * PAGE_UPDATE_INTERVAL);
                 return if call.is_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
             }
             thread::sleep(LEADER_POLL_INTERVAL);

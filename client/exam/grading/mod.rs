@@ -44,7 +44,7 @@ const PAGE_FILE: OutputKind =
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
     arguments.number("--jobs", 1, 100)?;
-    let mut table =
+    let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
     let submissions = Submissions::find(&arguments.words)?;
     let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
@@ -55,9 +55,10 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     }
 
     // With a table on standard output the reports go to standard error.
-    let csv_on_stdout = table.as_ref().is_some_and(OutputWriter::is_stdout);
+    let csv_on_stdout = csv_writer.as_ref().is_some_and(OutputWriter::is_stdout);
     let print_report = |text: &str| print_or_report(csv_on_stdout, text);
-    let mut add_row = |row: String| table.as_mut().map_or(Ok(()), |table| table.append(&row)).map_err(as_usage_error);
+    let mut add_row =
+        |row: String| csv_writer.as_mut().map_or(Ok(()), |writer| writer.append(&row)).map_err(as_usage_error);
     add_row(report::csv_header(&checks))?;
     let (version, crate_version) = (&python.version, env!("CARGO_PKG_VERSION"));
     print_report(&format!(
@@ -65,14 +66,15 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     ))?;
     // A check and its nodes wait for each other all the time. One more thread uses these pauses.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;
-    let mut exam = queue::start(&python, paths, &checks, threads, pages_dir.is_some()).map_err(as_usage_error)?;
+    let mut exam_results =
+        queue::start(&python, paths, &checks, threads, pages_dir.is_some()).map_err(as_usage_error)?;
     let (mut summary, mut exit_codes) = (String::new(), Vec::new());
     for (index, file) in submissions.files.iter().enumerate() {
-        let results = exam.wait_for(index)?;
+        let results = exam_results.wait_for(index)?;
         let name = plain(&file.display().to_string());
-        let (file_summary, code) = report::summary(&results);
+        let (file_summary, exit_code) = report::summary(&results);
         summary.push_str(&format!("  {name}: {file_summary}\n"));
-        exit_codes.push(code);
+        exit_codes.push(exit_code);
         print_report(&(report::format_report(&name, &results) + &submissions.skip_notice(file)))?;
         if let Some(dir) = pages_dir {
             print_report(&save_pages(dir, &name, &results)?)?;
@@ -82,28 +84,28 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     if exit_codes.len() > 1 {
         print_report(&format!("\n{} files\n{summary}", exit_codes.len()))?;
     }
-    table.map_or(Ok(()), |mut table| table.add_bom().and_then(|()| table.finish())).map_err(as_usage_error)?;
+    csv_writer.map_or(Ok(()), |mut writer| writer.add_bom().and_then(|()| writer.finish())).map_err(as_usage_error)?;
     worst_exit_code(&exit_codes)
 }
 
 /// Writes a page for each FAIL. Returns lines with their paths.
 fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
-    let (mut lines, name) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
+    let (mut saved_paths, name) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
     for CheckOutcome { check, result, .. } in results {
-        let Err(CheckError::Fail(violation)) = result else { continue };
-        if violation.story.is_empty() {
+        let Err(CheckError::Fail(failure)) = result else { continue };
+        if failure.story.is_empty() {
             continue;
         }
-        let mut page = violation.page.clone();
-        if let (Json::Object(members), Some(command)) = (&mut page, report::replay_command(file, &violation.story)) {
+        let mut page = failure.page.clone();
+        if let (Json::Object(members), Some(command)) = (&mut page, report::replay_command(file, &failure.story)) {
             members.push(("notes".to_string(), Json::Array(vec![format!("See it: {command}").into()])));
         }
         let path = dir.join(format!("{}-{}.html", name.trim_start_matches(['.', '-']), check.name));
         let mut output = PAGE_FILE.open(&path).map_err(as_usage_error)?;
         output.append(&browser::standalone_page(&page)).and_then(|()| output.finish()).map_err(as_usage_error)?;
-        lines.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
+        saved_paths.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
     }
-    Ok(lines)
+    Ok(saved_paths)
 }
 
 /// Gives an error exit code 2 instead of 1, because 1 means a FAIL here.
@@ -114,13 +116,13 @@ fn as_usage_error(failure: Failure) -> Failure {
 /// The checks that `--only` names; without it, all.
 fn select_checks(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
     let names = || CHECKS.iter().map(|check| check.name);
-    let only: Vec<&str> = only.map_or(names().collect(), |only| only.split(',').collect());
-    if let Some(unknown_name) = only.iter().find(|only| !names().any(|name| name == **only)) {
-        let suggestion = nearest(unknown_name, names()).map_or(String::new(), |near| format!(" Did you mean {near}?"));
+    let selected: Vec<&str> = only.map_or(names().collect(), |only| only.split(',').collect());
+    if let Some(unknown_name) = selected.iter().find(|wanted| !names().any(|name| name == **wanted)) {
+        let suggestion = nearest(unknown_name, names()).map_or(String::new(), |name| format!(" Did you mean {name}?"));
         let names = names().collect::<Vec<_>>().join(", ");
         return Err(Failure::Usage(format!(
             "--only: unknown check {unknown_name:?}; expected one of {names}.{suggestion}"
         )));
     }
-    Ok(CHECKS.iter().filter(|check| only.contains(&check.name)).collect())
+    Ok(CHECKS.iter().filter(|check| selected.contains(&check.name)).collect())
 }

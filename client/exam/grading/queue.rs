@@ -26,7 +26,7 @@ const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
 struct QueuedFile {
     path: PathBuf,
     /// Whether its nodes start. The first thread that needs to know plays this check, and the others wait.
-    nodes_start: OnceLock<bool>,
+    startup_ok: OnceLock<bool>,
     /// What is left of [`SHRINK_BUDGET`].
     shrink_budget: Mutex<Duration>,
 }
@@ -36,8 +36,8 @@ struct CheckQueue {
     checks: Vec<&'static Check>,
     /// Whether each FAIL also gets a page, for `--save`.
     saves_pages: bool,
-    next: AtomicUsize,
-    finished: Sender<FinishedCheck>,
+    next_job: AtomicUsize,
+    result_sender: Sender<FinishedCheck>,
 }
 
 struct FinishedCheck {
@@ -45,7 +45,7 @@ struct FinishedCheck {
     file: usize,
     name: &'static str,
     /// Usually the result of this check. The first check of a file that needs to know whether its nodes start also adds
-    /// the result of `nodes_start`. Then `nodes_start` itself has none.
+    /// the result of `startup_ok`. Then `startup_ok` itself has none.
     results: Vec<CheckOutcome>,
 }
 
@@ -54,7 +54,7 @@ pub struct ExamResults {
     receiver: Receiver<FinishedCheck>,
     /// For each file how many checks are left, and the results of the others.
     files: Vec<(usize, Vec<CheckOutcome>)>,
-    finished: usize,
+    finished_count: usize,
     total: usize,
     progress: ProgressLine,
 }
@@ -67,13 +67,18 @@ pub fn start(
     threads: usize,
     saves_pages: bool,
 ) -> Result<ExamResults, Failure> {
-    let file = |path| QueuedFile { path, nodes_start: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET) };
-    let files: Vec<QueuedFile> = paths.into_iter().map(file).collect();
+    let queued_file = |path| QueuedFile { path, startup_ok: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET) };
+    let files: Vec<QueuedFile> = paths.into_iter().map(queued_file).collect();
     let total = files.len() * checks.len();
-    let results = files.iter().map(|_| (checks.len(), Vec::new())).collect();
-    let (finished, receiver) = channel();
-    let queue =
-        Arc::new(CheckQueue { files, checks: checks.to_vec(), saves_pages, next: AtomicUsize::new(0), finished });
+    let pending = files.iter().map(|_| (checks.len(), Vec::new())).collect();
+    let (result_sender, receiver) = channel();
+    let queue = Arc::new(CheckQueue {
+        files,
+        checks: checks.to_vec(),
+        saves_pages,
+        next_job: AtomicUsize::new(0),
+        result_sender,
+    });
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
     for _ in 1..threads.min(MAX_THREADS).min(total) {
         let (queue, python) = (queue.clone(), python.clone());
@@ -83,7 +88,7 @@ pub fn start(
         })?;
     }
     start_thread("checks", move || queue.run_worker(first_player))?;
-    Ok(ExamResults { receiver, files: results, finished: 0, total, progress: ProgressLine::new(true) })
+    Ok(ExamResults { receiver, files: pending, finished_count: 0, total, progress: ProgressLine::new(true) })
 }
 
 impl ExamResults {
@@ -92,8 +97,8 @@ impl ExamResults {
         while self.files[file].0 > 0 {
             let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
             let FinishedCheck { file, name, results } = self.receiver.recv().map_err(disconnected)?;
-            self.finished += 1;
-            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished, self.total));
+            self.finished_count += 1;
+            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished_count, self.total));
             self.files[file].0 -= 1;
             self.files[file].1.extend(results);
         }
@@ -107,27 +112,27 @@ impl ExamResults {
 impl CheckQueue {
     fn run_worker(&self, mut player: StudentPlayer) {
         loop {
-            let next = self.next.fetch_add(1, Ordering::Relaxed);
-            let (file_index, check) = (next / self.checks.len(), self.checks[next % self.checks.len()]);
+            let next_job = self.next_job.fetch_add(1, Ordering::Relaxed);
+            let (file_index, check) = (next_job / self.checks.len(), self.checks[next_job % self.checks.len()]);
             let Some(file) = self.files.get(file_index) else { return };
             player.set_file(file.path.clone());
-            let results = self.run_if_starts(file, check, &mut player);
-            if self.finished.send(FinishedCheck { file: file_index, name: check.name, results }).is_err() {
+            let results = self.run_job(file, check, &mut player);
+            if self.result_sender.send(FinishedCheck { file: file_index, name: check.name, results }).is_err() {
                 return;
             }
         }
     }
 
-    fn run_if_starts(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
+    fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         let (start_check, mut results) = (&CHECKS[0], Vec::new());
-        let nodes_start = *file.nodes_start.get_or_init(|| {
+        let startup_ok = *file.startup_ok.get_or_init(|| {
             let outcome = self.run_check(file, start_check, player);
-            let nodes_start = outcome.result.is_ok();
-            results.extend(Some(outcome).filter(|_| !nodes_start || self.checks[0].name == start_check.name));
-            nodes_start
+            let startup_ok = outcome.result.is_ok();
+            results.extend(Some(outcome).filter(|_| !startup_ok || self.checks[0].name == start_check.name));
+            startup_ok
         });
         if check.name != start_check.name {
-            results.push(match nodes_start {
+            results.push(match startup_ok {
                 true => self.run_check(file, check, player),
                 false => CheckOutcome { check, result: inconclusive("needs nodes that start"), warning: None },
             });
@@ -139,14 +144,14 @@ impl CheckQueue {
         player.world().clear();
         let mut result = (check.run)(player.world());
         let warning = player.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
-        if let Err(CheckError::Fail(fail)) = &mut result {
-            let (started, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
-            story::shorten(player, fail, started + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
+        if let Err(CheckError::Fail(failure)) = &mut result {
+            let (started_at, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
+            story::shorten(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
             let mut shrink_budget = unpoisoned(file.shrink_budget.lock());
-            *shrink_budget = shrink_budget.saturating_sub(started.elapsed());
+            *shrink_budget = shrink_budget.saturating_sub(started_at.elapsed());
             drop(shrink_budget);
             if self.saves_pages {
-                fail.page = story::page(player, fail);
+                failure.page = story::page_json(player, failure);
             }
         }
         CheckOutcome { check, result, warning }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use super::checks::{Check, CheckOutcome, Grade, Group};
-use super::result::{CheckError, Fail};
+use super::result::{CheckError, CheckFailure};
 use crate::exam::csv;
 use crate::stories::link;
 use crate::terminal::container::in_container;
@@ -20,20 +20,20 @@ raft-lab-exam play --bind 0.0.0.0";
 const LAST_COLUMNS: [&str; 1] = ["same-log"];
 
 pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
-    format!("\n{name}\n{}{}\n{name}: {}\n", format_table(results), format_proofs(results, name), summary(results).0)
+    format!("\n{name}\n{}{}\n{name}: {}\n", format_table(results), format_failures(results, name), summary(results).0)
 }
 
 /// The summary of a file, and its exit code.
 pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
     let (failed, total) = (count_grades(results, |grade| grade == Grade::Fail), count_grades(results, |_| true));
-    let (text, code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
+    let (text, exit_code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
         _ if failed > 0 => (format!("{failed} of {total} checks failed"), 1),
         0 if total == 0 => ("only notes, which never count".to_string(), 0),
         0 => ("all ok".to_string(), 0),
         _ => (format!("no FAIL; {}", format_inconclusive(results)), 3),
     };
     let warnings = results.iter().filter_map(|outcome| outcome.warning.as_deref());
-    (warnings.fold(text, |text, warning| format!("{text}; {warning}")), code)
+    (warnings.fold(text, |text, warning| format!("{text}; {warning}")), exit_code)
 }
 
 /// `cannot be judged: votes, majority (its nodes talk in a way of their own)`
@@ -41,7 +41,7 @@ fn format_inconclusive(results: &[CheckOutcome]) -> String {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     for CheckOutcome { check, result, .. } in results.iter().filter(|outcome| outcome.check.group != Group::Note) {
         let Err(CheckError::Inconclusive(reason)) = result else { continue };
-        match reasons.iter_mut().find(|(known, _)| known == reason) {
+        match reasons.iter_mut().find(|(known_reason, _)| known_reason == reason) {
             Some((_, checks)) => checks.push(check.name),
             None => reasons.push((reason, vec![check.name])),
         }
@@ -58,8 +58,8 @@ fn count_grades(results: &[CheckOutcome], predicate: impl Fn(Grade) -> bool) -> 
 fn format_table(results: &[CheckOutcome]) -> String {
     let (mut text, mut last_heading) = (String::new(), "");
     let failed_to_start = |first: &CheckOutcome| first.check.group == Group::Start && first.grade() != Grade::Ok;
-    let shown = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
-    for outcome @ CheckOutcome { check, result, .. } in shown {
+    let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
+    for outcome @ CheckOutcome { check, result, .. } in shown_results {
         let heading = match check.group {
             Group::Start | Group::Lab => "the lab's runs\n",
             Group::Advanced => "harder\n",
@@ -71,27 +71,27 @@ fn format_table(results: &[CheckOutcome]) -> String {
         }
         let message = match result {
             Ok(message) | Err(CheckError::Inconclusive(message)) => message,
-            Err(CheckError::Fail(fail)) => &fail.message,
+            Err(CheckError::Fail(failure)) => &failure.message,
         };
         let _ = writeln!(text, "  {:<4}  {:<15} {message}", outcome.grade(), check.name);
     }
-    if shown.len() < results.len() {
+    if shown_results.len() < results.len() {
         text.push_str("  -     the others      need nodes that start\n");
     }
     text
 }
 
 /// The proof of each FAIL: the calls in their order, what the lab asks for, a question, and the story that shows it.
-fn format_proofs(results: &[CheckOutcome], file: &str) -> String {
+fn format_failures(results: &[CheckOutcome], file: &str) -> String {
     let mut text = String::new();
     for outcome @ CheckOutcome { check, result, .. } in results {
-        let Err(CheckError::Fail(fail)) = result else { continue };
-        let Fail { rule, message: what, proof, story, .. } = &**fail;
-        let _ = writeln!(text, "\n{}  {}: {what}", outcome.grade(), check.name);
-        let width = proof.iter().map(|step| step.text.chars().count()).max().unwrap_or(0).min(70);
-        for step in proof {
-            let line = format!("{:8.3}  {:<width$}", step.at, step.text);
-            let _ = match step.remark {
+        let Err(CheckError::Fail(failure)) = result else { continue };
+        let CheckFailure { rule, message, evidence, story, .. } = &**failure;
+        let _ = writeln!(text, "\n{}  {}: {message}", outcome.grade(), check.name);
+        let width = evidence.iter().map(|entry| entry.text.chars().count()).max().unwrap_or(0).min(70);
+        for entry in evidence {
+            let line = format!("{:8.3}  {:<width$}", entry.at, entry.text);
+            let _ = match entry.remark {
                 "" => writeln!(text, "{}", line.trim_end()),
                 remark if line.chars().count() + remark.len() > 76 => {
                     writeln!(text, "{}\n{:10}◀ {remark}", line.trim_end(), "")
@@ -99,8 +99,8 @@ fn format_proofs(results: &[CheckOutcome], file: &str) -> String {
                 remark => writeln!(text, "{line}  ◀ {remark}"),
             };
         }
-        let authority = if check.group == Group::Note { "Raft" } else { "The lab" };
-        let _ = writeln!(text, "  {authority}: {rule}");
+        let rule_source = if check.group == Group::Note { "Raft" } else { "The lab" };
+        let _ = writeln!(text, "  {rule_source}: {rule}");
         text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
     }
     text
@@ -109,10 +109,10 @@ fn format_proofs(results: &[CheckOutcome], file: &str) -> String {
 /// The command that shows the story. `None`: there is no story, or `play` would not take a file with this name
 /// for a node.
 pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
-    let is_node = is_python(Path::new(file)) && !story.is_empty();
+    let is_playable = is_python(Path::new(file)) && !story.is_empty();
     let (file, story) = (quote_word(&escape_file_name(file)), link::address(&story.join("\n")));
     let program = if in_container() { CONTAINER_PLAY_COMMAND.to_string() } else { format!("{} play", this_program()) };
-    is_node.then(|| format!("{program} {file} {story}"))
+    is_playable.then(|| format!("{program} {file} {story}"))
 }
 
 /// Puts `./` before a name that a command would take for a flag, or a spreadsheet for a formula.
@@ -125,10 +125,11 @@ pub fn csv_header(checks: &[&Check]) -> String {
 }
 
 /// A row with these three cells, and one for each check.
-fn format_row(checks: &[&Check], [file, ok, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
-    let (last, first): (Vec<&Check>, _) = checks.iter().partition(|check| LAST_COLUMNS.contains(&check.name));
+fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
+    let (last_columns, first_columns): (Vec<&Check>, _) =
+        checks.iter().partition(|check| LAST_COLUMNS.contains(&check.name));
     let cells = |checks: Vec<&Check>| checks.into_iter().map(&cell).collect();
-    csv::format_row(&[vec![file], cells(first), vec![ok, findings], cells(last)].concat())
+    csv::format_row(&[vec![file], cells(first_columns), vec![ok_count, findings], cells(last_columns)].concat())
 }
 
 /// Whether a text begins with a row like that of [`csv_header`], of this or an earlier version. A spreadsheet program
@@ -136,27 +137,29 @@ fn format_row(checks: &[&Check], [file, ok, findings]: [String; 3], cell: impl F
 pub fn is_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
-    row.is_some_and(|(first, last)| {
-        let is_check = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
-        let is_last = |name: &str| name.is_empty() || LAST_COLUMNS.contains(&name);
-        !first.starts_with(|c| c != ',') && first.split(',').all(is_check) && last.split(',').all(is_last)
+    row.is_some_and(|(first_columns, last_columns)| {
+        let is_check_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
+        let is_last_column = |name: &str| name.is_empty() || LAST_COLUMNS.contains(&name);
+        !first_columns.starts_with(|c| c != ',')
+            && first_columns.split(',').all(is_check_name)
+            && last_columns.split(',').all(is_last_column)
     })
 }
 
 pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> String {
     let findings = results.iter().flat_map(|outcome| {
         let finding = match &outcome.result {
-            Err(CheckError::Fail(fail)) if outcome.grade() == Grade::Fail => Some(&fail.message),
+            Err(CheckError::Fail(failure)) if outcome.grade() == Grade::Fail => Some(&failure.message),
             Err(CheckError::Inconclusive(reason)) => Some(reason),
             _ => None,
         };
         finding.into_iter().chain(&outcome.warning).map(|finding| format!("{}: {finding}", outcome.check.name))
     });
     let findings = findings.collect::<Vec<_>>().join("; ");
-    let ok = count_grades(results, |grade| grade == Grade::Ok).to_string();
+    let ok_count = count_grades(results, |grade| grade == Grade::Ok).to_string();
     // If the nodes do not start, there is a result of `starts` even if that check was not chosen. It has no column.
     let result = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
-    format_row(checks, [escape_file_name(file), ok, findings], |check| {
+    format_row(checks, [escape_file_name(file), ok_count, findings], |check| {
         result(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()
     })
 }

@@ -8,7 +8,7 @@ use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::Exchange;
-use crate::exam::student::rules::ProofLine;
+use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 /// They have the form of the course's strings, with numbers that no file has as a constant.
@@ -36,41 +36,49 @@ pub fn same_log(world: &mut World) -> CheckResult {
         trial.add_claim(&format!("see client: append \"{text}\" ok"))?;
         calls.push(call);
     }
-    let mut found = holders(&mut trial)?;
+    let mut holders_by_string = find_holders(&mut trial)?;
     // A leader may send one string per heartbeat, and to one follower after the other.
-    if found.iter().any(|holders| holders.len() < ALL_NODES.len()) {
-        found = holders(&mut trial)?;
+    if holders_by_string.iter().any(|holders| holders.len() < ALL_NODES.len()) {
+        holders_by_string = find_holders(&mut trial)?;
     }
-    let [first, second] = found;
+    let [first_holders, second_holders] = holders_by_string;
     // A node that stores strings in another form may still have the newest one in a variable. So only a node with the
     // first string proves that this file stores them as text.
-    let witness = |holders: &[NodeId]| holders.iter().copied().find(|node| first.contains(node));
-    for (call, holders) in calls.iter().zip([&first, &second]) {
-        if let (Some(holder), Some(other)) =
-            (witness(holders), ALL_NODES.into_iter().find(|node| !holders.contains(node)))
+    let find_text_holder = |holders: &[NodeId]| holders.iter().copied().find(|node| first_holders.contains(node));
+    for (call, holders) in calls.iter().zip([&first_holders, &second_holders]) {
+        if let (Some(holder), Some(non_holder)) =
+            (find_text_holder(holders), ALL_NODES.into_iter().find(|node| !holders.contains(node)))
         {
-            return fail_logs_differ(&mut trial, &calls, call, [holder, other], second.contains(&other));
+            return fail_logs_differ(
+                &mut trial,
+                &calls,
+                call,
+                [holder, non_holder],
+                second_holders.contains(&non_holder),
+            );
         }
     }
-    match [first.is_empty(), second.is_empty()].iter().position(|is_empty| *is_empty) {
-        Some(lost) => trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", STRINGS[lost])),
+    match [first_holders.is_empty(), second_holders.is_empty()].iter().position(|is_empty| *is_empty) {
+        Some(index) => {
+            trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", STRINGS[index]))
+        }
         None => Ok("all three nodes keep two strings that arrive back to back".to_string()),
     }
 }
 
 /// Waits for some heartbeats. Returns the nodes that have the first string then, and those that have the second one.
-fn holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
+fn find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     trial.wait_for_replication()?;
     if let Some(node) = trial.exited_node() {
         return trial.inconclusive(format!("{node} exited unexpectedly"));
     }
-    let mut found = [Vec::new(), Vec::new()];
+    let mut holders_by_string = [Vec::new(), Vec::new()];
     for node in ALL_NODES {
-        for (text, holders) in STRINGS.into_iter().zip(&mut found) {
+        for (text, holders) in STRINGS.into_iter().zip(&mut holders_by_string) {
             holders.extend(trial.world.has_string(node, text)?.then_some(node));
         }
     }
-    Ok(found)
+    Ok(holders_by_string)
 }
 
 /// Builds the failure for a string, sent in `lost_call`, that one node has and another lacks.
@@ -84,7 +92,7 @@ fn fail_logs_differ(
     let (text, since) = (lost_call.appended_text().unwrap_or_default(), client_calls[0].at);
     trial.ensure_string_visible(since, text)?;
     let delivery_of =
-        |text: &str| trial.calls(since, |call| call.to == node_without && call.carries(text)).first().copied();
+        |text: &str| trial.calls_since(since, |call| call.to == node_without && call.carries(text)).first().copied();
     let rule = match delivery_of(text) {
         _ if node_without == lost_call.to => RULE_LEADER_STORES,
         None => RULE_SEND_EACH_STRING,
@@ -92,13 +100,13 @@ fn fail_logs_differ(
         Some(_) => RULE_FOLLOWER_STORES,
     };
     let calls = client_calls.iter().chain(STRINGS.into_iter().filter_map(delivery_of));
-    let memory_line = |text, remark| ProofLine { at: trial.now(), text, remark, line: None };
+    let memory_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, line: None };
     let memory = [
         memory_line(format!("{node_with} has \"{text}\""), ""),
         memory_line(format!("{node_without} does not have it"), "neither in memory nor in a file"),
     ];
-    let proof = calls.map(|call| call.proof_line("")).chain(memory).collect();
+    let evidence = calls.map(|call| call.evidence_line("")).chain(memory).collect();
     let message = format!("the client gets True for \"{text}\"; {node_with} keeps it, but {node_without} does not");
     let claims = format!("see {}: has \"{text}\"\nsee {}: has \"{text}\"", node_with.0, node_without.0);
-    trial.fail(rule, message, proof, &claims)
+    trial.fail(rule, message, evidence, &claims)
 }

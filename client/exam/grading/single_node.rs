@@ -3,15 +3,15 @@
 
 use raft_lab::types::NodeId;
 
-use super::result::{CheckError, CheckResult, proof_lines};
+use super::result::{CheckError, CheckResult, evidence_lines};
 use super::startup::start_trial;
 use super::trial::{ELECTION_LIMIT, TEST_STRING, Trial};
-use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, ensure_lab_vote_responses, wait_for_vote_requests};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, ensure_standard_vote_replies, wait_for_vote_requests};
 use crate::exam::student::history::Exchange;
-use crate::exam::student::rules::{ProofLine, RULE_MAJORITY};
+use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY};
 use crate::exam::student::world::World;
 
-const SIMULATED_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
+const STUB_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
 const PEERS_GRANT_VOTES: [&str; 2] = ["play 2 votes", "play 3 votes"];
 /// How many elections the node loses before it wins one.
 const ELECTIONS_TO_LOSE: usize = 3;
@@ -35,7 +35,7 @@ pub fn majority(world: &mut World) -> CheckResult {
     for _ in 0..ELECTIONS_TO_LOSE {
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
-            return trial.fail(violation.rule, violation.message, violation.proof, "");
+            return trial.fail(violation.rule, violation.message, violation.evidence, "");
         }
         let since = trial.now();
         if wait_for_vote_requests(&mut trial, since).is_err() {
@@ -46,17 +46,17 @@ pub fn majority(world: &mut World) -> CheckResult {
     let since = trial.now();
     // After one yes it need not ask the other node.
     let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
-    if !trial.wait_for_election(|trial| !trial.calls(since, is_granted).is_empty())? {
-        ensure_lab_vote_responses(&mut trial)?;
+    if !trial.wait_for_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
+        ensure_standard_vote_replies(&mut trial)?;
         let message =
             format!("after a lost election, {STUDENT_NODE} starts no new one for {:.0} s", trial.election_limit());
-        return trial.fail(RULE_RETRY_ELECTION, message, proof_lines(&refused_requests[..2], ""), "see leader");
+        return trial.fail(RULE_RETRY_ELECTION, message, evidence_lines(&refused_requests[..2], ""), "see leader");
     }
     // Some nodes count their votes only after some seconds.
-    if !trial.wait(ELECTION_LIMIT, |trial| trial.leaders() == [STUDENT_NODE])? {
-        ensure_lab_vote_responses(&mut trial)?;
-        let leader_line = trial.is_leader_response(STUDENT_NODE).map(|call| call.proof_line("this must be True"));
-        let vote_lines = proof_lines(trial.calls(since, is_granted), "two votes including its own");
+    if !trial.wait_until(ELECTION_LIMIT, |trial| trial.leaders() == [STUDENT_NODE])? {
+        ensure_standard_vote_replies(&mut trial)?;
+        let leader_line = trial.latest_is_leader_call(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
+        let vote_lines = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
         let message = format!("{STUDENT_NODE} has two of three votes, but does not lead");
         return trial.fail(RULE_MAJORITY, message, vote_lines.into_iter().chain(leader_line).collect(), "see leader");
     }
@@ -66,11 +66,12 @@ pub fn majority(world: &mut World) -> CheckResult {
 /// Starts a node that becomes the leader: both others vote for it, and accept its heartbeats.
 fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let mut trial = start_trial(world, &PEERS_GRANT_VOTES)?;
-    let heartbeat_count = |trial: &Trial| trial.calls(0.0, |call| call.is_heartbeat() && call.ended_at.is_some()).len();
+    let heartbeat_count =
+        |trial: &Trial| trial.calls_since(0.0, |call| call.is_heartbeat() && call.ended_at.is_some()).len();
     if !trial.wait_for_election(|trial| trial.leaders() == [STUDENT_NODE] && heartbeat_count(trial) >= 2)? {
         return trial.inconclusive("it does not lead even with all votes");
     }
-    match trial.calls(0.0, Exchange::is_heartbeat)[0] {
+    match trial.calls_since(0.0, Exchange::is_heartbeat)[0] {
         heartbeat if heartbeat.is_custom() => heartbeat.custom_call_error(),
         _ => Ok(trial),
     }
@@ -78,15 +79,15 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
 
 pub fn honest_answers(world: &mut World) -> CheckResult {
     // A FAIL of one run counts even if the other one cannot be judged.
-    match (followers_refuse(world), followers_are_stopped(world)) {
-        (Err(fail @ CheckError::Fail(_)), _) | (_, Err(fail @ CheckError::Fail(_))) => Err(fail),
-        (refuse, stopped) => {
-            refuse.and(stopped).map(|()| "no True if both followers refuse, or are stopped".to_string())
+    match (check_followers_refusing(world), check_followers_stopped(world)) {
+        (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
+        (refused_result, stopped_result) => {
+            refused_result.and(stopped_result).map(|()| "no True if both followers refuse, or are stopped".to_string())
         }
     }
 }
 
-fn followers_refuse(world: &mut World) -> Result<(), CheckError> {
+fn check_followers_refusing(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
     trial.execute("play 2 full")?;
@@ -98,19 +99,19 @@ fn followers_refuse(world: &mut World) -> Result<(), CheckError> {
     trial.ensure_string_visible(0.0, TEST_STRING)?;
     // In some files heartbeat() never returns False, so a leader need not understand it.
     match trial.rejects_heartbeat(STUDENT_NODE)? {
-        true => trial.fail(violation.rule, violation.message, violation.proof, ""),
+        true => trial.fail(violation.rule, violation.message, violation.evidence, ""),
         false => Ok(()),
     }
 }
 
-fn followers_are_stopped(world: &mut World) -> Result<(), CheckError> {
+fn check_followers_stopped(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.execute("crash 2 3")?;
     // The second string comes when the leader has noticed that its heartbeats fail.
     for text in [TEST_STRING, "ADD 1"] {
         let client_call = trial.append(STUDENT_NODE, text)?;
         if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
-            return trial.fail(violation.rule, violation.message, violation.proof, "");
+            return trial.fail(violation.rule, violation.message, violation.evidence, "");
         }
         if text == TEST_STRING {
             trial.wait_for_replication()?;
@@ -133,11 +134,12 @@ pub fn one_follower(world: &mut World) -> CheckResult {
     }
     let client_call = trial.append_with_retries(STUDENT_NODE, TEST_STRING)?;
     if !client_call.is_truthy() {
-        let last = client_call.proof_line("node_3 is stopped, two of three have it: this must be True");
-        let last = ProofLine { at: client_call.ended_at.unwrap_or(client_call.at), ..last };
-        let proof = [proof_lines(trial.calls(0.0, |call| call.carries(TEST_STRING)), ""), vec![last]].concat();
+        let reply_line = client_call.evidence_line("node_3 is stopped, two of three have it: this must be True");
+        let reply_line = EvidenceLine { at: client_call.ended_at.unwrap_or(client_call.at), ..reply_line };
+        let evidence =
+            [evidence_lines(trial.calls_since(0.0, |call| call.carries(TEST_STRING)), ""), vec![reply_line]].concat();
         let message = "one follower accepted the string, but the client does not get True";
-        return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, proof, "see client: append \"SET 5\" ok");
+        return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, "see client: append \"SET 5\" ok");
     }
     Ok("node_3 is stopped, node_2 accepts the string: True".to_string())
 }
@@ -164,21 +166,22 @@ pub fn mid_round(world: &mut World) -> CheckResult {
             false => break,
         }
         let client_call = trial.append(STUDENT_NODE, text)?;
-        let lacks_string =
-            |trial: &Trial, node: &NodeId| trial.calls(since, |call| call.to == *node && call.carries(text)).is_empty();
-        let wait = 2.0 * trial.heartbeat_interval() + 1.0;
+        let lacks_string = |trial: &Trial, node: &NodeId| {
+            trial.calls_since(since, |call| call.to == *node && call.carries(text)).is_empty()
+        };
+        let timeout = 2.0 * trial.heartbeat_interval() + 1.0;
         if !client_call.is_truthy()
-            || trial.wait(wait, |trial| !SIMULATED_NODES.iter().any(|node| lacks_string(trial, node)))?
+            || trial.wait_until(timeout, |trial| !STUB_NODES.iter().any(|node| lacks_string(trial, node)))?
         {
             continue;
         }
         trial.ensure_string_visible(since, text)?;
-        let missing = SIMULATED_NODES.into_iter().find(|node| lacks_string(&trial, node)).unwrap_or(STUDENT_NODE);
-        let round = proof_lines(trial.calls(since, |_| true), "");
-        let proof = [round, vec![client_call.proof_line("the examiner chose this moment")]].concat();
-        let message = format!("the client gets True for \"{text}\", but {missing} never receives it");
-        let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", missing.0);
-        return trial.fail(RULE_MID_ROUND, message, proof, &claims);
+        let missing_node = STUB_NODES.into_iter().find(|node| lacks_string(&trial, node)).unwrap_or(STUDENT_NODE);
+        let round_lines = evidence_lines(trial.calls_since(since, |_| true), "");
+        let evidence = [round_lines, vec![client_call.evidence_line("the examiner chose this moment")]].concat();
+        let message = format!("the client gets True for \"{text}\", but {missing_node} never receives it");
+        let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", missing_node.0);
+        return trial.fail(RULE_MID_ROUND, message, evidence, &claims);
     }
     Ok("a string in the middle of a heartbeat round reaches both, or gets no True".to_string())
 }
@@ -188,8 +191,8 @@ fn advance_to(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> 
     trial.add_claim("see leader 1")?;
     if let RoundPhase::BeforeFirst = phase {
         let interval = trial.longest_heartbeat_gap().unwrap_or_else(|| trial.heartbeat_interval());
-        let last = trial.calls(0.0, Exchange::is_heartbeat).last().map_or(0.0, |call| call.at);
-        let remaining = last + interval - trial.now() - HEARTBEAT_LEAD_TIME;
+        let last_heartbeat_at = trial.calls_since(0.0, Exchange::is_heartbeat).last().map_or(0.0, |call| call.at);
+        let remaining = last_heartbeat_at + interval - trial.now() - HEARTBEAT_LEAD_TIME;
         trial.sleep(remaining.max(0.0))?;
         return Ok(true);
     }
@@ -197,12 +200,12 @@ fn advance_to(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> 
     // way.
     for _ in 0..MAX_TIMER_STEPS {
         let has_pending_message = |node: &NodeId| trial.world.in_flight.iter().any(|message| message.to == *node);
-        match SIMULATED_NODES.into_iter().find(has_pending_message) {
+        match STUB_NODES.into_iter().find(has_pending_message) {
             None => trial.execute("timer 1")?,
-            Some(first) if let RoundPhase::AfterSecond = phase => {
+            Some(follower) if let RoundPhase::AfterSecond = phase => {
                 // After the first answer, a leader that calls one node after the other calls the second one.
-                trial.execute(&format!("deliver 1->{}", first.0))?;
-                trial.execute(&format!("deliver {}->1", first.0))?;
+                trial.execute(&format!("deliver 1->{}", follower.0))?;
+                trial.execute(&format!("deliver {}->1", follower.0))?;
                 return Ok(true);
             }
             Some(_) => return Ok(true),

@@ -33,7 +33,7 @@ pub fn starts(world: &mut World) -> CheckResult {
         (Err(CheckError::Inconclusive(_)), Some(message)) => {
             fail(RULE_SERVE_ON_PORT, message, Vec::new(), vec!["lab 3".to_string()])
         }
-        (verdict, _) => verdict,
+        (result, _) => result,
     }
 }
 
@@ -42,22 +42,24 @@ pub fn start_trial<'a>(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>
     let mut trial = Trial::start(world, lines)?;
     match wait_until_serving(&mut trial) {
         Err(CheckError::Fail(_)) => inconclusive("a node does not start"),
-        verdict => verdict.map(|_| trial),
+        result => result.map(|_| trial),
     }
 }
 
 /// Waits until all running nodes answer `is_leader()`.
 pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
-    let silent_node = |trial: &Trial| trial.nodes().into_iter().find(|node| trial.is_leader_response(*node).is_none());
-    trial.wait(STARTUP_TIMEOUT, |trial| silent_node(trial).is_none() || trial.exited_node().is_some())?;
-    let localhost_only = trial.nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
+    let unresponsive_node =
+        |trial: &Trial| trial.active_nodes().into_iter().find(|node| trial.latest_is_leader_call(*node).is_none());
+    trial.wait_until(STARTUP_TIMEOUT, |trial| unresponsive_node(trial).is_none() || trial.exited_node().is_some())?;
+    let localhost_only =
+        trial.active_nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
     if let Some(violation) = localhost_only {
-        return trial.fail(violation.rule, violation.message, violation.proof, "");
+        return trial.fail(violation.rule, violation.message, violation.evidence, "");
     }
-    let Some(node) = trial.exited_node().or_else(|| silent_node(trial)) else {
+    let Some(node) = trial.exited_node().or_else(|| unresponsive_node(trial)) else {
         return Ok("each node answers is_leader()".to_string());
     };
-    let accepts = trial.world.node(node).has_accepted;
+    let accepts_connections = trial.world.node(node).has_accepted_connection;
     let history = &trial.world.history;
     let last_request = history.calls.iter().rev().find(|call| call.to == node && call.from == Caller::Examiner);
     let (rule, problem) = match history.nodes.get(&node) {
@@ -66,7 +68,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
             return inconclusive(format!("{node} listens on port {port}; the lab requires 1234"));
         }
         Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
-        _ if !accepts => {
+        _ if !accepts_connections => {
             (RULE_ACCEPT, "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()")
         }
         _ if last_request.is_some_and(Exchange::returned_none) => {
@@ -74,31 +76,31 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
         }
         _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),
     };
-    let exception = trial.last_exception(|printer| printer == node);
-    let hint = startup_hint(trial.world, exception.as_ref().map_or("", |step| &step.text));
+    let exception = trial.last_exception(|source| source == node);
+    let hint = startup_hint(trial.world, exception.as_ref().map_or("", |line| &line.text));
     // The last line of a node may say why it has ended. That of a running node is about something else.
-    let last_line = trial.last_line(node).filter(|_| trial.exited_node().is_some());
-    let proof =
-        last_request.map(|call| call.proof_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
+    let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
+    let evidence =
+        last_request.map(|call| call.evidence_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
     let message = format!("{node} {problem}{}", hint.map_or(String::new(), |hint| format!(": {hint}")));
-    trial.fail(rule, message, proof.collect(), "see leader")
+    trial.fail(rule, message, evidence.collect(), "see leader")
 }
 
 /// Why the file does not run, if the file itself or the printed exception shows it.
 fn startup_hint(world: &World, exception: &str) -> Option<String> {
     let text = fs::read(&world.file).ok()?;
     let (text, exception) = (String::from_utf8_lossy(&text), exception.split_once(" prints: ").unwrap_or_default().1);
-    let calls = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
-    let errors = ["SyntaxError", "IndentationError", "TabError"];
+    let lab_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
+    let syntax_errors = ["SyntaxError", "IndentationError", "TabError"];
     if text.trim_start().starts_with('{') && text.contains("\"cells\"") {
         Some("the file is a notebook. Export it as a Python script".to_string())
-    } else if errors.iter().any(|error| exception.starts_with(error)) {
+    } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {
         Some(format!("Python {} cannot read the file", world.python.version))
     } else if let Some(name) = missing_file(exception).filter(|name| world.file.with_file_name(name).exists()) {
         Some(format!("the lab allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(STDLIB_ONLY_HINT.to_string())
-    } else if !calls.iter().any(|call| text.contains(call)) {
+    } else if !lab_methods.iter().any(|method| text.contains(method)) {
         Some("the file has none of the lab's four calls. Is it for another lab?".to_string())
     } else {
         None

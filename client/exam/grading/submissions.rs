@@ -23,7 +23,7 @@ pub struct Submissions {
     /// The files to judge. If a student's folder has no Python file, the folder itself is here.
     pub files: Vec<PathBuf>,
     /// A message for a file if others beside it are not judged.
-    skip_notice: BTreeMap<PathBuf, String>,
+    skip_notices: BTreeMap<PathBuf, String>,
 }
 
 impl Submissions {
@@ -31,9 +31,9 @@ impl Submissions {
         if names.is_empty() {
             return Err(Failure::Usage("exam expects the Python file of a node, like node_JaneDoe.py".to_string()));
         }
-        let mut found = Submissions::default();
-        names.iter().try_for_each(|name| found.add(name))?;
-        Ok(found)
+        let mut submissions = Submissions::default();
+        names.iter().try_for_each(|name| submissions.add(name))?;
+        Ok(submissions)
     }
 
     pub fn absolute_paths(&self) -> Result<Vec<PathBuf>, Failure> {
@@ -48,22 +48,23 @@ impl Submissions {
         if !fs::metadata(path).map_err(|error| read_error(path, &error))?.is_dir() {
             return self.add_file(path.to_owned());
         }
-        let DirListing { mut files, dirs: folders } = DirListing::read(path)?;
+        let DirListing { mut files, dirs: subdirs } = DirListing::read(path)?;
         files.retain(|file| is_python(file) || is_zip(file));
-        let is_py = |file: &PathBuf| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("py"));
-        let Some(last) = files.last().filter(|_| files.iter().any(is_py)) else {
-            let before = self.files.len();
-            folders.into_iter().try_for_each(|dir| self.add_student(dir))?;
+        let has_py_extension =
+            |file: &PathBuf| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("py"));
+        let Some(last_file) = files.last().filter(|_| files.iter().any(has_py_extension)) else {
+            let count_before = self.files.len();
+            subdirs.into_iter().try_for_each(|dir| self.add_student(dir))?;
             files.into_iter().try_for_each(|file| self.add_file(file))?;
-            let any = self.files[before..].iter().any(|found| found.is_file());
-            return if any { Ok(()) } else { Err(Failure::Usage(format!("{name} contains no Python file"))) };
+            let found_file = self.files[count_before..].iter().any(|path| path.is_file());
+            return if found_file { Ok(()) } else { Err(Failure::Usage(format!("{name} contains no Python file"))) };
         };
-        if !folders.is_empty() {
-            let dirs = name_list(&folders, path);
-            let line = format!(
+        if !subdirs.is_empty() {
+            let dirs = format_file_list(&subdirs, path);
+            let notice = format!(
                 "skipped the folders {dirs}, because there are Python files next to them; name them to test them"
             );
-            self.skip_notice.insert(last.clone(), line);
+            self.skip_notices.insert(last_file.clone(), notice);
         }
         files.into_iter().try_for_each(|file| self.add_file(file))
     }
@@ -95,8 +96,8 @@ impl Submissions {
             (None, false) => nodes = others,
             (Some(_), true) => {}
             (Some(node), false) => {
-                let line = format!("skipped (no request_vote): {}", name_list(&others, &dir));
-                self.skip_notice.insert(node.clone(), line);
+                let notice = format!("skipped (no request_vote): {}", format_file_list(&others, &dir));
+                self.skip_notices.insert(node.clone(), notice);
             }
         }
         self.files.append(&mut nodes);
@@ -105,7 +106,7 @@ impl Submissions {
 
     /// A line for the report on this file if others beside it are not judged.
     pub fn skip_notice(&self, file: &Path) -> String {
-        self.skip_notice.get(file).map_or(String::new(), |line| format!("{line}\n"))
+        self.skip_notices.get(file).map_or(String::new(), |notice| format!("{notice}\n"))
     }
 }
 
@@ -122,13 +123,13 @@ impl DirListing {
         for entry in fs::read_dir(path).map_err(to_failure)? {
             let entry = entry.map_err(to_failure)?;
             let (name, kind) = (entry.file_name(), entry.file_type().map_err(to_failure)?);
-            let is_hidden =
-                name.as_encoded_bytes().starts_with(b".") || IGNORED_DIRS.iter().any(|known| name == *known);
-            let found = if path == Path::new(".") { name.into() } else { entry.path() };
+            let is_ignored =
+                name.as_encoded_bytes().starts_with(b".") || IGNORED_DIRS.iter().any(|ignored| name == *ignored);
+            let entry_path = if path == Path::new(".") { name.into() } else { entry.path() };
             match kind.is_dir() {
-                _ if is_hidden => {}
-                true => dirs.push(found),
-                false => files.extend(found.is_file().then_some(found)),
+                _ if is_ignored => {}
+                true => dirs.push(entry_path),
+                false => files.extend(entry_path.is_file().then_some(entry_path)),
             }
         }
         files.sort();
@@ -152,11 +153,11 @@ pub fn is_zip(file: &Path) -> bool {
 }
 
 /// The first of these files, with paths from this folder.
-fn name_list(files: &[PathBuf], dir: &Path) -> String {
+fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     let name = |file: &PathBuf| file.strip_prefix(dir).unwrap_or(file).display().to_string();
-    let name_list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");
-    let more = files.len().saturating_sub(MAX_LISTED_FILES);
-    plain(&if more > 0 { format!("{name_list} and {more} more") } else { name_list })
+    let list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");
+    let omitted = files.len().saturating_sub(MAX_LISTED_FILES);
+    plain(&if omitted > 0 { format!("{list} and {omitted} more") } else { list })
 }
 
 fn read_error(path: &Path, error: &io::Error) -> Failure {

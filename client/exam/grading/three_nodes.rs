@@ -5,13 +5,13 @@ use std::ops::Range;
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
-use super::result::{CheckError, CheckResult, inconclusive, proof_lines};
+use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
 use super::startup::{start_trial, wait_until_serving};
 use super::trial::{ELECTION_LIMIT, TEST_STRING, Trial};
-use super::votes::ensure_lab_vote_responses;
+use super::votes::ensure_standard_vote_replies;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::Exchange;
-use crate::exam::student::rules::{ProofLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
+use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::world::World;
 
 /// The lab's election timeouts and times between heartbeats, in seconds, with some margin for the calls.
@@ -49,39 +49,45 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
         return Ok(leader);
     }
     let leaders = trial.leaders();
-    let is_text = |call: &&Exchange| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
-    if let Some(call) = leaders.iter().filter_map(|node| trial.is_leader_response(*node)).find(is_text) {
-        let proof = vec![call.proof_line("this must be True or False")];
+    let returns_string = |call: &&Exchange| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
+    if let Some(call) = leaders.iter().filter_map(|node| trial.latest_is_leader_call(*node)).find(returns_string) {
+        let evidence = vec![call.evidence_line("this must be True or False")];
         return trial.fail(
             rule,
             "is_leader() returns a string, and Python's `if` treats any non-empty string as True",
-            proof,
+            evidence,
             "see leader",
         );
     }
     let problem = if leaders.len() > 1 { "two nodes lead" } else { "no node leads" };
-    let is_silent = trial.calls(0.0, Exchange::is_vote_request).is_empty();
-    let silence = if is_silent { ": no node requests a vote" } else { "" };
-    let message = format!("{situation}, and {problem} for {:.0} s{silence}", trial.election_limit());
-    trial.fail(rule, message, election_proof(trial), "see leader")
+    let is_silent = trial.calls_since(0.0, Exchange::is_vote_request).is_empty();
+    let silence_note = if is_silent { ": no node requests a vote" } else { "" };
+    let message = format!("{situation}, and {problem} for {:.0} s{silence_note}", trial.election_limit());
+    trial.fail(rule, message, election_evidence(trial), "see leader")
 }
 
 /// Checks that this node still leads, and alone.
 fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Result<(), CheckError> {
-    let current = expect_leader(trial, RULE_STABLE_LEADER, situation)?;
-    if current != leader {
-        let (message, claim) =
-            (format!("{situation}, and the leader changes from {leader} to {current}"), no_election_claim(trial));
-        return trial.fail(RULE_STABLE_LEADER, message, election_proof(trial), &claim);
+    let current_leader = expect_leader(trial, RULE_STABLE_LEADER, situation)?;
+    if current_leader != leader {
+        let (message, claim) = (
+            format!("{situation}, and the leader changes from {leader} to {current_leader}"),
+            no_election_claim(trial),
+        );
+        return trial.fail(RULE_STABLE_LEADER, message, election_evidence(trial), &claim);
     }
     trial.add_claim(&format!("see leader {}", leader.0))
 }
 
 /// A proof of the last vote requests, and of each node's answer to is_leader().
-fn election_proof(trial: &Trial) -> Vec<ProofLine> {
-    let votes = trial.calls(0.0, Exchange::is_vote_request);
-    let roles = ALL_NODES.into_iter().filter_map(|node| Some(trial.is_leader_response(node)?.proof_line("")));
-    proof_lines(votes[votes.len().saturating_sub(4)..].iter().copied(), "").into_iter().chain(roles).collect()
+fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
+    let votes = trial.calls_since(0.0, Exchange::is_vote_request);
+    let is_leader_lines =
+        ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_is_leader_call(node)?.evidence_line("")));
+    evidence_lines(votes[votes.len().saturating_sub(4)..].iter().copied(), "")
+        .into_iter()
+        .chain(is_leader_lines)
+        .collect()
 }
 
 /// Starts the nodes, and waits for a leader. Only the typical run fails if there is none.
@@ -105,40 +111,43 @@ fn expect_append(
 ) -> Result<(), CheckError> {
     trial.wait_between_heartbeats()?;
     expect_same_leader(trial, leader, situation)?;
-    let (since, followers) = (trial.now(), trial.others(leader));
+    let (since, followers) = (trial.now(), trial.other_nodes(leader));
     let client_call = trial.append_with_retries(leader, text)?;
     let ok_claim = format!("see client: append \"{text}\" ok");
     if !client_call.is_truthy() {
         expect_no_exception(trial, since, text)?;
-        let mut proof = proof_lines(trial.calls(since, |call| call.carries(text)), "");
-        proof.push(client_call.proof_line("its last answer"));
+        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.carries(text)), "");
+        evidence.push(client_call.evidence_line("its last answer"));
         let message = format!("{situation}, {leader} leads, and the client does not get True for \"{text}\"");
-        return trial.fail(RULE_APPEND_RESULT, message, proof, &ok_claim);
+        return trial.fail(RULE_APPEND_RESULT, message, evidence, &ok_claim);
     }
-    let has_text = |trial: &Trial, node: &NodeId| {
-        !trial.calls(since, |call| call.to == *node && call.carries(text) && call.is_accepted()).is_empty()
+    let has_received = |trial: &Trial, node: &NodeId| {
+        !trial.calls_since(since, |call| call.to == *node && call.carries(text) && call.is_accepted()).is_empty()
     };
-    if trial.wait(2.0 * trial.heartbeat_interval() + 1.0, |trial| followers.iter().all(|node| has_text(trial, node)))? {
+    if trial.wait_until(2.0 * trial.heartbeat_interval() + 1.0, |trial| {
+        followers.iter().all(|node| has_received(trial, node))
+    })? {
         return Ok(());
     }
-    let missing = followers.into_iter().find(|node| !has_text(trial, node)).unwrap_or(leader);
+    let missing_node = followers.into_iter().find(|node| !has_received(trial, node)).unwrap_or(leader);
     expect_no_exception(trial, since, text)?;
     trial.ensure_string_visible(since, text)?;
-    let heartbeats = trial.calls(since, |call| call.is_heartbeat() && call.to == missing);
-    let proof =
-        [vec![client_call.proof_line("committed, says the leader")], proof_lines(heartbeats, "without it")].concat();
-    let message = format!("{situation}, the client gets True for \"{text}\", but {missing} never receives it");
-    trial.fail(rule, message, proof, &format!("{ok_claim}\nsee {}: \"{text}\"", missing.0))
+    let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == missing_node);
+    let evidence =
+        [vec![client_call.evidence_line("committed, says the leader")], evidence_lines(heartbeats, "without it")]
+            .concat();
+    let message = format!("{situation}, the client gets True for \"{text}\", but {missing_node} never receives it");
+    trial.fail(rule, message, evidence, &format!("{ok_claim}\nsee {}: \"{text}\"", missing_node.0))
 }
 
 /// Fails if a follower got the string and then raised an exception: its leader cannot know that it has the string.
 fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), CheckError> {
-    let calls = trial.calls(since, |call| call.is_heartbeat() && call.carries(text));
+    let calls = trial.calls_since(since, |call| call.is_heartbeat() && call.carries(text));
     let Some((call, message)) = calls.iter().find_map(|call| Some((call, call.exception_message()?))) else {
         return Ok(());
     };
-    let proof = vec![call.proof_line("the string is there")];
-    trial.fail(RULE_RETURN_VALUE, message, proof, "")
+    let evidence = vec![call.evidence_line("the string is there")];
+    trial.fail(RULE_RETURN_VALUE, message, evidence, "")
 }
 
 pub fn typical_run(world: &mut World) -> CheckResult {
@@ -150,48 +159,50 @@ pub fn typical_run(world: &mut World) -> CheckResult {
     trial.sleep(5.0)?;
     expect_append(&mut trial, leader, "ADD 1", "all run", RULE_REPLICATE)?;
     expect_leader(&mut trial, RULE_ONE_LEADER, "nothing was stopped")?;
-    let timers = timing_remark(&trial);
-    Ok(format!("{leader} leads after {elapsed:.1} s{timers}; \"SET 5\" and \"ADD 1\" reach both followers"))
+    let timing = timing_remark(&trial);
+    Ok(format!("{leader} leads after {elapsed:.1} s{timing}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
 /// A remark on timeouts that differ from the lab's. They are allowed.
 fn timing_remark(trial: &Trial) -> String {
-    let timeout = trial.first_election_time().filter(|first| !ELECTION_TIMEOUT_RANGE.contains(first));
-    let timeout = timeout.map(|first| format!("first election timeout {first:.1} s, the lab's 6 to 10 s"));
-    let beat = trial.heartbeat_gaps().into_iter().max_by(f64::total_cmp).filter(|beat| !HEARTBEAT_RANGE.contains(beat));
-    let beat = beat.map(|beat| format!("heartbeats {beat:.1} s apart, the lab's 2 s"));
-    let remarks: Vec<String> = timeout.into_iter().chain(beat).collect();
+    let timeout = trial.first_election_time().filter(|seconds| !ELECTION_TIMEOUT_RANGE.contains(seconds));
+    let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the lab's 6 to 10 s"));
+    let gap = trial.heartbeat_gaps().into_iter().max_by(f64::total_cmp).filter(|gap| !HEARTBEAT_RANGE.contains(gap));
+    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the lab's 2 s"));
+    let remarks: Vec<String> = timeout.into_iter().chain(gap).collect();
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }
 
 pub fn dead_follower(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
-    let Some(dead) = trial.others(leader).first().copied() else { return inconclusive("a node exited unexpectedly") };
+    let Some(follower) = trial.other_nodes(leader).first().copied() else {
+        return inconclusive("a node exited unexpectedly");
+    };
     trial.wait_for_replication()?;
     expect_same_leader(&mut trial, leader, "all run")?;
-    trial.execute(&format!("crash {}", dead.0))?;
+    trial.execute(&format!("crash {}", follower.0))?;
     trial.sleep(8.0)?;
-    let situation = format!("{dead}, a follower, is stopped");
+    let situation = format!("{follower}, a follower, is stopped");
     expect_append(&mut trial, leader, "ADD 2", &situation, RULE_REPLICATE)?;
     trial.sleep(5.0)?;
     expect_append(&mut trial, leader, "ADD 3", &situation, RULE_REPLICATE)?;
-    expect_rejoin(&mut trial, dead)?;
-    Ok(format!("{leader} continues without {dead}, which rejoins after its restart"))
+    expect_rejoin(&mut trial, follower)?;
+    Ok(format!("{leader} continues without {follower}, which rejoins after its restart"))
 }
 
 pub fn dead_leader(world: &mut World) -> CheckResult {
-    let (mut trial, old) = start_with_leader(world, &[])?;
+    let (mut trial, old_leader) = start_with_leader(world, &[])?;
     trial.wait_for_replication()?;
-    expect_same_leader(&mut trial, old, "all run")?;
-    trial.execute(&format!("crash {}", old.0))?;
+    expect_same_leader(&mut trial, old_leader, "all run")?;
+    trial.execute(&format!("crash {}", old_leader.0))?;
     let crashed_at = trial.now();
-    let situation = format!("{old}, the leader, is stopped");
-    let new = expect_leader(&mut trial, RULE_NEW_LEADER, &situation)?;
+    let situation = format!("{old_leader}, the leader, is stopped");
+    let new_leader = expect_leader(&mut trial, RULE_NEW_LEADER, &situation)?;
     let elapsed = trial.now() - crashed_at;
     trial.sleep(1.0)?;
-    expect_append(&mut trial, new, "SET 7", &situation, RULE_REPLICATE)?;
-    expect_rejoin(&mut trial, old)?;
-    Ok(format!("{new} leads {elapsed:.1} s after {old} died; {old} rejoins as a follower"))
+    expect_append(&mut trial, new_leader, "SET 7", &situation, RULE_REPLICATE)?;
+    expect_rejoin(&mut trial, old_leader)?;
+    Ok(format!("{new_leader} leads {elapsed:.1} s after {old_leader} died; {old_leader} rejoins as a follower"))
 }
 
 /// Starts a stopped node. Then one node must lead, and a string must reach all others.
@@ -219,7 +230,8 @@ pub fn split_vote(world: &mut World) -> CheckResult {
         make_candidate(&mut trial, node)?;
     }
     let first_term = |node: NodeId| {
-        let vote = trial.calls(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).first().copied()?;
+        let vote =
+            trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).first().copied()?;
         Some(vote.request.params.first()?.to_string())
     };
     let (Some(term), Some(other_term)) = (first_term(NodeId(1)), first_term(NodeId(3))) else {
@@ -230,35 +242,38 @@ pub fn split_vote(world: &mut World) -> CheckResult {
             "two nodes start an election at the same time, but in different terms, {term} and {other_term}"
         ));
     }
-    let (started, mut stable_since, mut leaders) = (trial.now(), trial.now(), Vec::new());
+    let (started_at, mut stable_since, mut leaders) = (trial.now(), trial.now(), Vec::new());
     while trial.now() - stable_since < QUIET_PERIOD {
-        let now = trial.leaders();
-        if now.len() != 1 || now != leaders || !trial.calls(trial.now() - 1.0, Exchange::is_vote_request).is_empty() {
-            (stable_since, leaders) = (trial.now(), now);
+        let current_leaders = trial.leaders();
+        if current_leaders.len() != 1
+            || current_leaders != leaders
+            || !trial.calls_since(trial.now() - 1.0, Exchange::is_vote_request).is_empty()
+        {
+            (stable_since, leaders) = (trial.now(), current_leaders);
         }
-        if trial.now() - started > SPLIT_VOTE_LIMIT_FACTOR * trial.election_limit() {
+        if trial.now() - started_at > SPLIT_VOTE_LIMIT_FACTOR * trial.election_limit() {
             let state = ["nobody leads", "the elections still continue", "both lead"][trial.leaders().len().min(2)];
             let message = format!(
                 "two nodes start an election at the same time, and after {:.0} s {state}",
-                trial.now() - started
+                trial.now() - started_at
             );
-            let mut proof = election_proof(&trial);
+            let mut evidence = election_evidence(&trial);
             let (rule, claim) = match (trial.leaders().len(), ignored_winning_vote(&trial)) {
                 (1, _) => (RULE_STABLE_LEADER, no_election_claim(&trial)),
                 (0, Some(vote)) => {
-                    proof.retain(|line| line.at > vote.at);
-                    proof.push(vote.proof_line("two votes including its own: it must become the leader"));
+                    evidence.retain(|line| line.at > vote.at);
+                    evidence.push(vote.evidence_line("two votes including its own: it must become the leader"));
                     (RULE_MAJORITY, "see leader".to_string())
                 }
                 _ => (RULE_SPLIT_VOTE, "see leader".to_string()),
             };
-            ensure_lab_vote_responses(&mut trial)?;
-            return trial.fail(rule, message, proof, &claim);
+            ensure_standard_vote_replies(&mut trial)?;
+            return trial.fail(rule, message, evidence, &claim);
         }
         trial.sleep(0.2)?;
     }
     let last_term = trial
-        .calls(0.0, Exchange::is_vote_request)
+        .calls_since(0.0, Exchange::is_vote_request)
         .last()
         .and_then(|call| Some(call.request.params.first()?.to_string()));
     let (leader, last_term) = (leaders[0], last_term.unwrap_or_default());
@@ -267,16 +282,16 @@ pub fn split_vote(world: &mut World) -> CheckResult {
 
 /// The last vote that a candidate has got from another node, if no node has ever led.
 fn ignored_winning_vote<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
-    let shows_leader =
+    let shows_leadership =
         |call: &Exchange| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
-    let has_led = trial.world.history.calls.iter().any(shows_leader);
-    trial.calls(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
+    let has_led = trial.world.history.calls.iter().any(shows_leadership);
+    trial.calls_since(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
 }
 
 /// Lets the node's own time pass until it asks for a vote. Its earlier calls are answered.
 fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
-        if !trial.calls(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
+        if !trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
             break;
         }
         match trial.world.first_non_vote_message() {
@@ -289,9 +304,11 @@ fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
 
 /// A claim for the end of a FAIL's story, where it does not hold: it says that the newest vote request never came.
 fn no_election_claim(trial: &Trial) -> String {
-    let newest =
-        trial.calls(0.0, Exchange::is_vote_request).last().and_then(|call| Some((call.caller()?, call.request_text())));
-    newest.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
+    let last_request = trial
+        .calls_since(0.0, Exchange::is_vote_request)
+        .last()
+        .and_then(|call| Some((call.caller()?, call.request_text())));
+    last_request.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
 }
 
 /// This many heartbeats since the last vote request prove that the leader goes on sending them.
@@ -311,33 +328,34 @@ pub fn survives(world: &mut World) -> CheckResult {
     trial.wait_for_replication()?;
     if !(was_elected && is_sole_leader(&trial)) {
         let text = "node_1 first tries to contact a stopped node".to_string();
-        let mut proof = vec![ProofLine { at: first_contact, text, remark: "", line: None }];
-        proof.extend(election_proof(&trial));
+        let mut evidence = vec![EvidenceLine { at: first_contact, text, remark: "", line: None }];
+        evidence.extend(election_evidence(&trial));
         let message = "both others were stopped. Now node_2 is back and would vote for node_1";
         let message = match was_elected {
             true => format!("{message}, which does not stay the leader"),
             false => format!("{message}, which does not lead in {:.0} s", trial.election_limit()),
         };
-        ensure_lab_vote_responses(&mut trial)?;
-        return trial.fail(RULE_TOLERATE_CRASHES, message, proof, "see leader");
+        ensure_standard_vote_replies(&mut trial)?;
+        return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
     }
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
     // The leader's thread may end with an exception when it calls the stopped node. It may have sent one heartbeat
     // before.
-    let heartbeats = |trial: &Trial| {
-        let calls = trial.calls(0.0, |_| true);
+    let heartbeat_count = |trial: &Trial| {
+        let calls = trial.calls_since(0.0, |_| true);
         calls
             .rsplit(|call| call.is_vote_request())
             .next()
-            .map_or(0, |last| last.iter().filter(|call| call.is_heartbeat()).count())
+            .map_or(0, |recent_calls| recent_calls.iter().filter(|call| call.is_heartbeat()).count())
     };
     // Some files send heartbeats in a way that the exam cannot see.
-    if !trial.wait_for_election(|trial| heartbeats(trial) >= MIN_HEARTBEATS)?
+    if !trial.wait_for_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
         && trial.world.history.untraceable_warning.is_none()
     {
-        let (proof, claim) = (proof_lines(trial.calls(0.0, Exchange::is_heartbeat), ""), no_election_claim(&trial));
+        let (evidence, claim) =
+            (evidence_lines(trial.calls_since(0.0, Exchange::is_heartbeat), ""), no_election_claim(&trial));
         let message = "node_3 is stopped, and the leader stops sending heartbeats to the other node";
-        return trial.fail(RULE_TOLERATE_CRASHES, message, proof, &claim);
+        return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, &claim);
     }
     Ok("keeps running after calls to stopped nodes".to_string())
 }
@@ -345,7 +363,7 @@ pub fn survives(world: &mut World) -> CheckResult {
 /// This is a note: by the template, the votes of all nodes that answer may be enough.
 pub fn alone(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &["crash 2 3"])?;
-    if trial.wait(ELECTION_LIMIT, |trial| !trial.leaders().is_empty())? {
+    if trial.wait_until(ELECTION_LIMIT, |trial| !trial.leaders().is_empty())? {
         let message = "both others are stopped, and node_1 makes itself the leader";
         return trial.fail(RULE_NO_SOLE_LEADER, message, Vec::new(), "never 1: leads");
     }
@@ -358,47 +376,51 @@ pub fn output(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &["play 2 refuses", "play 3 refuses"])?;
     let vote_call = trial.request_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
-    trial.wait_for_election(|trial| !trial.calls(0.0, Exchange::is_vote_request).is_empty())?;
+    trial.wait_for_election(|trial| !trial.calls_since(0.0, Exchange::is_vote_request).is_empty())?;
     trial.sleep(1.5)?;
     let election = trial
-        .calls(0.0, Exchange::is_vote_request)
+        .calls_since(0.0, Exchange::is_vote_request)
         .into_iter()
         .take(1)
         .map(|call| (call, "that it starts an election"));
     let events = [(&vote_call, "a vote request that it receives")].into_iter().chain(election);
     let events = events.filter(|(call, _)| !printed_near(&trial, NodeId(1), call.at));
-    let mut silent: Vec<(&str, ProofLine)> =
-        events.map(|(call, message)| (message, call.proof_line("node_1 prints nothing"))).collect();
-    let single_node_story = (!silent.is_empty()).then(|| trial.story());
+    let mut unlogged_events: Vec<(&str, EvidenceLine)> =
+        events.map(|(call, event)| (event, call.evidence_line("node_1 prints nothing"))).collect();
+    let single_node_story = (!unlogged_events.is_empty()).then(|| trial.story());
 
     let (mut trial, leader) = start_with_leader(world, &[])?;
     expect_append(&mut trial, leader, TEST_STRING, "all run", RULE_REPLICATE)?;
     trial.sleep(trial.heartbeat_interval())?;
-    let heartbeats = trial.calls(0.0, Exchange::is_heartbeat);
+    let heartbeats = trial.calls_since(0.0, Exchange::is_heartbeat);
     if !heartbeats.iter().any(|call| printed_near(&trial, call.to, call.at)) {
-        silent.extend(heartbeats.first().map(|beat| ("a heartbeat", beat.proof_line("no follower prints anything"))));
+        unlogged_events.extend(
+            heartbeats.first().map(|heartbeat| ("a heartbeat", heartbeat.evidence_line("no follower prints anything"))),
+        );
     }
-    let has_string =
-        |node: &&NodeId| trial.has_printed(|printer, _, text| printer == **node && text.contains(TEST_STRING));
-    if ALL_NODES.iter().filter(has_string).count() < 2 {
-        let carriers = trial.calls(0.0, |call| call.carries(TEST_STRING));
-        silent.extend(carriers.first().map(|call| ("the string", call.proof_line("both must print the string"))));
+    let printed_string =
+        |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_STRING));
+    if ALL_NODES.iter().filter(printed_string).count() < 2 {
+        let calls_with_string = trial.calls_since(0.0, |call| call.carries(TEST_STRING));
+        unlogged_events.extend(
+            calls_with_string.first().map(|call| ("the string", call.evidence_line("both must print the string"))),
+        );
     }
-    if silent.is_empty() {
+    if unlogged_events.is_empty() {
         let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
         return Ok(format!("each kind of event prints a line{hint}"));
     }
-    let (events, proof): (Vec<&str>, Vec<ProofLine>) = silent.into_iter().unzip();
+    let (events, evidence): (Vec<&str>, Vec<EvidenceLine>) = unlogged_events.into_iter().unzip();
     let message = format!("no line shows {}", events.join(", nor "));
     let comment = format!("# {message}");
-    let mut result = trial.fail(RULE_OUTPUT, message, proof, &comment);
-    if let (Err(CheckError::Fail(fail)), Some(single_node_story)) = (&mut result, single_node_story) {
-        fail.story = [single_node_story, vec![comment]].concat();
+    let mut result = trial.fail(RULE_OUTPUT, message, evidence, &comment);
+    if let (Err(CheckError::Fail(failure)), Some(single_node_story)) = (&mut result, single_node_story) {
+        failure.story = [single_node_story, vec![comment]].concat();
     }
     result
 }
 
 /// Whether this node prints a line near this time.
 fn printed_near(trial: &Trial, node: NodeId, at: f64) -> bool {
-    trial.has_printed(|printer, printed_at, _| printer == node && (at - 0.5..at + 1.5).contains(&printed_at))
+    trial.has_printed(|source, printed_at, _| source == node && (at - 0.5..at + 1.5).contains(&printed_at))
 }

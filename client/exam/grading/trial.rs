@@ -12,8 +12,8 @@ use raft_lab::types::NodeId;
 use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
-use crate::exam::student::rules::ProofLine;
-use crate::exam::student::world::{Halt, Limits, World};
+use crate::exam::student::rules::EvidenceLine;
+use crate::exam::student::world::{Limits, StoryError, World};
 
 /// How many seconds three nodes may take to elect a leader: three of the lab's longest timeouts.
 pub const ELECTION_LIMIT: f64 = 30.0;
@@ -31,7 +31,7 @@ pub struct Trial<'a> {
     /// The story is complete up to this step of 10 ms.
     recorded_round: u64,
     /// The nodes that the story has stopped, or whose answers it gives itself (`play 2 refuses`).
-    excluded: BTreeSet<NodeId>,
+    inactive_nodes: BTreeSet<NodeId>,
 }
 
 impl<'a> Trial<'a> {
@@ -39,7 +39,7 @@ impl<'a> Trial<'a> {
     pub fn start(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
         world.clear();
         world.limits = Limits::EXAM;
-        let mut trial = Trial { world, story: Vec::new(), recorded_round: 0, excluded: BTreeSet::new() };
+        let mut trial = Trial { world, story: Vec::new(), recorded_round: 0, inactive_nodes: BTreeSet::new() };
         trial.execute("lab 3")?;
         lines.iter().try_for_each(|line| trial.execute(line))?;
         Ok(trial)
@@ -51,14 +51,14 @@ impl<'a> Trial<'a> {
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
         let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
         match &instruction {
-            Instruction::Crash(nodes) => self.excluded.extend(nodes),
-            Instruction::Restart(nodes) => self.excluded.retain(|node| !nodes.contains(node)),
-            Instruction::Play(node, _) => _ = self.excluded.insert(*node),
+            Instruction::Crash(nodes) => self.inactive_nodes.extend(nodes),
+            Instruction::Restart(nodes) => self.inactive_nodes.retain(|node| !nodes.contains(node)),
+            Instruction::Play(node, _) => _ = self.inactive_nodes.insert(*node),
             _ => {}
         }
         self.story.push(line.to_string());
         match (self.world.execute(&instruction), self.exited_node()) {
-            (Err(Halt::InvalidLine(_)), Some(node)) => inconclusive(format!("{node} exited unexpectedly")),
+            (Err(StoryError::InvalidLine(_)), Some(node)) => inconclusive(format!("{node} exited unexpectedly")),
             (result, _) => Ok(result?),
         }
     }
@@ -77,11 +77,14 @@ impl<'a> Trial<'a> {
 
     /// Does something that the story does not show. If time passes in it, only a FAIL may follow: the story does not
     /// match the run any more.
-    pub fn off_story(&mut self, action: impl Fn(&mut Trial) -> Result<(), CheckError>) -> Result<(), CheckError> {
+    pub fn without_recording(
+        &mut self,
+        action: impl Fn(&mut Trial) -> Result<(), CheckError>,
+    ) -> Result<(), CheckError> {
         self.record_elapsed()?;
-        let lines = self.story.len();
+        let story_len = self.story.len();
         action(self)?;
-        self.story.truncate(lines);
+        self.story.truncate(story_len);
         self.recorded_round = self.world.round();
         Ok(())
     }
@@ -99,11 +102,11 @@ impl<'a> Trial<'a> {
     }
 
     pub fn sleep(&mut self, seconds: f64) -> Result<(), CheckError> {
-        self.wait(seconds, |_| false).map(drop)
+        self.wait_until(seconds, |_| false).map(drop)
     }
 
     /// Waits until the condition holds, but not longer than this. Returns whether it holds.
-    pub fn wait(&mut self, seconds: f64, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
+    pub fn wait_until(&mut self, seconds: f64, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let end_round = self.world.round_after(seconds);
         while !condition(self) {
             let has_time_left = self.world.advance(end_round)?;
@@ -118,9 +121,9 @@ impl<'a> Trial<'a> {
 
     /// Waits until the condition holds, but not longer than elections may take. Returns whether it holds.
     pub fn wait_for_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
-        let started = self.now();
-        while !self.wait(1.0, &condition)? {
-            if self.now() > started + self.election_limit() {
+        let started_at = self.now();
+        while !self.wait_until(1.0, &condition)? {
+            if self.now() > started_at + self.election_limit() {
                 return Ok(false);
             }
         }
@@ -129,7 +132,7 @@ impl<'a> Trial<'a> {
 
     /// The time of the first vote request, by the clock of its node.
     pub fn first_election_time(&self) -> Option<f64> {
-        let votes = self.calls(0.0, Exchange::is_vote_request);
+        let votes = self.calls_since(0.0, Exchange::is_vote_request);
         let times = votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
         times.min_by(f64::total_cmp)
     }
@@ -137,7 +140,7 @@ impl<'a> Trial<'a> {
     /// How long elections may take: three of the lab's longest timeouts, or of the nodes' own if these are longer.
     pub fn election_limit(&self) -> f64 {
         self.first_election_time()
-            .map_or(FIRST_ELECTION_LIMIT, |first| (3.0 * first).clamp(ELECTION_LIMIT, 3.0 * FIRST_ELECTION_LIMIT))
+            .map_or(FIRST_ELECTION_LIMIT, |timeout| (3.0 * timeout).clamp(ELECTION_LIMIT, 3.0 * FIRST_ELECTION_LIMIT))
     }
 
     /// Appends a string as the course's client does.
@@ -148,20 +151,20 @@ impl<'a> Trial<'a> {
 
     /// Appends a string, and tries again up to three times: the lab lets a node answer False for a moment.
     pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
-        let started = self.now();
+        let started_at = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
-            if call.is_truthy() || self.now() > started + ELECTION_LIMIT {
+            if call.is_truthy() || self.now() > started_at + ELECTION_LIMIT {
                 return Ok(call);
             }
             self.sleep(self.heartbeat_interval())?;
         }
-        let last = self.append(node, text)?;
-        if !last.is_truthy() {
+        let last_call = self.append(node, text)?;
+        if !last_call.is_truthy() {
             // The story must show that no answer comes later.
             self.sleep(ELECTION_LIMIT)?;
         }
-        Ok(last)
+        Ok(last_call)
     }
 
     pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
@@ -177,14 +180,15 @@ impl<'a> Trial<'a> {
 
     /// Waits for the answer to the newest call of the client or the examiner, but not longer than this.
     fn wait_for_response(&mut self, timeout: f64) -> Result<Exchange, CheckError> {
-        let predicate = |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
-        let index = self.world.history.calls.iter().rposition(|call| predicate(&call)).unwrap_or_default();
-        self.wait(timeout, |trial| trial.world.history.calls[index].ended_at.is_some())?;
+        let is_external_call =
+            |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
+        let index = self.world.history.calls.iter().rposition(|call| is_external_call(&call)).unwrap_or_default();
+        self.wait_until(timeout, |trial| trial.world.history.calls[index].ended_at.is_some())?;
         Ok(self.world.history.calls[index].clone())
     }
 
-    pub fn is_leader_response(&self, node: NodeId) -> Option<&Exchange> {
-        self.world.history.is_leader_response(node, self.now())
+    pub fn latest_is_leader_call(&self, node: NodeId) -> Option<&Exchange> {
+        self.world.history.latest_is_leader_call(node, self.now())
     }
 
     pub fn leaders(&self) -> Vec<NodeId> {
@@ -198,21 +202,21 @@ impl<'a> Trial<'a> {
     }
 
     /// The nodes that the story has not stopped. One may have ended by itself.
-    pub fn nodes(&self) -> Vec<NodeId> {
-        ALL_NODES.into_iter().filter(|node| !self.excluded.contains(node)).collect()
+    pub fn active_nodes(&self) -> Vec<NodeId> {
+        ALL_NODES.into_iter().filter(|node| !self.inactive_nodes.contains(node)).collect()
     }
 
     pub fn exited_node(&self) -> Option<NodeId> {
         let has_exited = |node: &NodeId| matches!(self.world.history.nodes.get(node), Some(NodeState::Stopped) | None);
-        self.nodes().into_iter().find(has_exited)
+        self.active_nodes().into_iter().find(has_exited)
     }
 
-    pub fn others(&self, node: NodeId) -> Vec<NodeId> {
-        self.nodes().into_iter().filter(|other| *other != node).collect()
+    pub fn other_nodes(&self, node: NodeId) -> Vec<NodeId> {
+        self.active_nodes().into_iter().filter(|other| *other != node).collect()
     }
 
     /// The calls between two nodes since this time that meet the condition.
-    pub fn calls(&self, since: f64, predicate: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
+    pub fn calls_since(&self, since: f64, predicate: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
         self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
@@ -230,9 +234,9 @@ impl<'a> Trial<'a> {
 
     /// The times between heartbeats to the same node in the last 40 s.
     pub fn heartbeat_gaps(&self) -> Vec<f64> {
-        let mut last = BTreeMap::new();
-        let gap = |call: &Exchange| Some(call.at - last.insert((call.caller(), call.to), call.at)?);
-        self.calls(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
+        let mut last_heartbeat_at = BTreeMap::new();
+        let gap = |call: &Exchange| Some(call.at - last_heartbeat_at.insert((call.caller(), call.to), call.at)?);
+        self.calls_since(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
     /// Waits until no string is on its way. The lab promises that no node stops before that.
@@ -258,22 +262,22 @@ impl<'a> Trial<'a> {
         let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(LAB_HEARTBEAT_INTERVAL)) else {
             return false;
         };
-        let last = self.calls(self.now() - interval, Exchange::is_heartbeat).pop();
-        last.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
+        let last_heartbeat = self.calls_since(self.now() - interval, Exchange::is_heartbeat).pop();
+        last_heartbeat.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
     /// Ends the check without a verdict if no call since then shows this string, but a call that the lab does not have
     /// may contain it in another form.
     pub fn ensure_string_visible(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.ensure_traceable()?;
-        self.world.history.opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)
+        self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)
     }
 
     /// Ends the check without a verdict if the nodes talk in a way that cannot be seen or answered.
     fn ensure_traceable(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
-        let is_to_simulated = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Simulated(_)));
-        match history.calls.iter().filter(is_to_simulated).find(|call| !call.is_lab_method()) {
+        let is_to_stub = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
+        match history.calls.iter().filter(is_to_stub).find(|call| !call.is_lab_method()) {
             _ if history.untraceable_warning.is_some() => {
                 inconclusive(history.untraceable_warning.clone().unwrap_or_default())
             }
@@ -296,7 +300,7 @@ impl<'a> Trial<'a> {
         &mut self,
         rule: &'static str,
         message: impl Into<String>,
-        mut proof: Vec<ProofLine>,
+        mut evidence: Vec<EvidenceLine>,
         claims: &str,
     ) -> Result<T, CheckError> {
         self.ensure_traceable()?;
@@ -307,10 +311,10 @@ impl<'a> Trial<'a> {
         if let Some(reason) = reason.or_else(|| self.world.history.wrong_port_warning.clone()) {
             message = format!("{message}: {reason}");
         }
-        proof.extend(self.last_exception(|node| exited.is_none_or(|exited| exited == node)));
-        proof.sort_by(|a, b| a.at.total_cmp(&b.at));
+        evidence.extend(self.last_exception(|node| exited.is_none_or(|exited| exited == node)));
+        evidence.sort_by(|a, b| a.at.total_cmp(&b.at));
         let claims = claims.lines().map(str::to_string);
-        fail(rule, message, proof, self.story.iter().cloned().chain(claims).collect())
+        fail(rule, message, evidence, self.story.iter().cloned().chain(claims).collect())
     }
 
     /// Whether a line was printed that meets the condition on its node, its time and its text.
@@ -326,24 +330,24 @@ impl<'a> Trial<'a> {
     }
 
     /// The last exception of these nodes.
-    pub fn last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<ProofLine> {
+    pub fn last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
         self.find_last_output(|event| match event {
-            RunEvent::Raised(node, raised) if filter(*node) => Some((*node, raised.text.clone())),
+            RunEvent::Raised(node, exception) if filter(*node) => Some((*node, exception.text.clone())),
             _ => None,
         })
     }
 
     /// The last line that this node has printed.
-    pub fn last_line(&self, wanted_node: NodeId) -> Option<ProofLine> {
+    pub fn last_printed_line(&self, target: NodeId) -> Option<EvidenceLine> {
         self.find_last_output(|event| match event {
-            RunEvent::Printed(node, text) if *node == wanted_node => Some((*node, text.clone())),
+            RunEvent::Printed(node, text) if *node == target => Some((*node, text.clone())),
             _ => None,
         })
     }
 
-    fn find_last_output(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<ProofLine> {
+    fn find_last_output(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<EvidenceLine> {
         let mut events = self.world.history.events.iter().rev();
         let (at, (node, text)) = events.find_map(|(at, event)| Some((*at, find(event)?)))?;
-        Some(ProofLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", line: None })
+        Some(EvidenceLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", line: None })
     }
 }

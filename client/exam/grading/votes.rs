@@ -35,17 +35,21 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange
 /// Starts a node that gives its vote in term 5 to node_2. That is the first call that it gets.
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
     let mut trial = start_trial(world, &PEERS_REFUSE_VOTES)?;
-    let first = request_vote(&mut trial, 5, 2)?;
-    if first.is_truthy() { Ok((trial, first)) } else { trial.inconclusive(format!("no first vote: {first}")) }
+    let first_vote = request_vote(&mut trial, 5, 2)?;
+    if first_vote.is_truthy() {
+        Ok((trial, first_vote))
+    } else {
+        trial.inconclusive(format!("no first vote: {first_vote}"))
+    }
 }
 
 /// Ends the check without a verdict if the node does not answer vote requests as the lab's nodes do. Some nodes answer
 /// later, with a call: this waits 1 s, so that [`Trial::fail`] sees that call.
-pub fn ensure_lab_vote_responses(trial: &mut Trial) -> Result<(), CheckError> {
+pub fn ensure_standard_vote_replies(trial: &mut Trial) -> Result<(), CheckError> {
     if trial.exited_node().is_some() {
         return Ok(());
     }
-    trial.off_story(|trial| {
+    trial.without_recording(|trial| {
         request_vote(trial, 99, 2)?;
         trial.sleep(1.0)
     })
@@ -55,9 +59,9 @@ pub fn ensure_lab_vote_responses(trial: &mut Trial) -> Result<(), CheckError> {
 /// and ours: such a node misunderstands them.
 fn ensure_term_comes_first(trial: &mut Trial) -> Result<(), CheckError> {
     let own_id = Value::Int(STUDENT_NODE.0 as i64);
-    trial.off_story(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
+    trial.without_recording(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
         Ok([request, ..]) => match &request.request.params[..] {
-            [first @ Value::Int(_), .., last] if *first != own_id || *last == own_id => Ok(()),
+            [first_param @ Value::Int(_), .., last_param] if *first_param != own_id || *last_param == own_id => Ok(()),
             _ => request.custom_call_error(),
         },
         _ => Ok(()),
@@ -67,7 +71,7 @@ fn ensure_term_comes_first(trial: &mut Trial) -> Result<(), CheckError> {
 fn expect_single_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
     ensure_term_comes_first(trial)?;
-    trial.fail(violation.rule, violation.message, violation.proof, "")
+    trial.fail(violation.rule, violation.message, violation.evidence, "")
 }
 
 pub fn votes(world: &mut World) -> CheckResult {
@@ -77,20 +81,21 @@ pub fn votes(world: &mut World) -> CheckResult {
 }
 
 fn check_before_election(world: &mut World) -> CheckResult {
-    let (mut trial, first) = start_as_voter(world)?;
-    let second = request_vote(&mut trial, 5, 3)?;
+    let (mut trial, first_vote) = start_as_voter(world)?;
+    let second_vote = request_vote(&mut trial, 5, 3)?;
     expect_single_vote(&mut trial)?;
     for term in [6, 7] {
-        let new = request_vote(&mut trial, term, 3)?;
-        if !new.is_truthy() {
+        let new_term_vote = request_vote(&mut trial, term, 3)?;
+        if !new_term_vote.is_truthy() {
             ensure_term_comes_first(&mut trial)?;
             let remark = "nobody else asks in this term: this must be True";
-            let proof = vec![first.proof_line(""), second.proof_line(""), new.proof_line(remark)];
-            let claim = format!("see 1: {} = True", new.request_text());
+            let evidence =
+                vec![first_vote.evidence_line(""), second_vote.evidence_line(""), new_term_vote.evidence_line(remark)];
+            let claim = format!("see 1: {} = True", new_term_vote.request_text());
             return trial.fail(
                 RULE_VOTE_IN_NEW_TERM,
                 format!("{STUDENT_NODE} does not vote in term {term}"),
-                proof,
+                evidence,
                 &claim,
             );
         }
@@ -113,17 +118,19 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     // Other checks judge nodes that elect no leader, or that end.
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
-    trial.wait(ELECTION_LIMIT, |trial| trial.calls(since, Exchange::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT)?;
-    let request = trial.calls(0.0, |call| call.is_vote_request() && call.caller() == Some(leader)).pop();
-    let (Some(&Value::Int(term @ 0..)), &[one, other], None) =
-        (request.and_then(|call| call.request.params.first()), &trial.others(leader)[..], trial.exited_node())
+    trial.wait_until(ELECTION_LIMIT, |trial| {
+        trial.calls_since(since, Exchange::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT
+    })?;
+    let request = trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(leader)).pop();
+    let (Some(&Value::Int(term @ 0..)), &[follower_a, follower_b], None) =
+        (request.and_then(|call| call.request.params.first()), &trial.other_nodes(leader)[..], trial.exited_node())
     else {
         return Ok(());
     };
-    for (voter, candidate) in [(one, other), (other, one), (leader, one)] {
+    for (voter, candidate) in [(follower_a, follower_b), (follower_b, follower_a), (leader, follower_a)] {
         trial.request_vote(voter, term, candidate.0)?;
         if let Some(violation) = trial.world.history.check_double_vote(voter) {
-            return trial.fail(violation.rule, violation.message, violation.proof, "");
+            return trial.fail(violation.rule, violation.message, violation.evidence, "");
         }
     }
     Ok(())
@@ -132,7 +139,11 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
 /// Waits until the node is a candidate: both others have answered its vote requests. Returns these requests.
 pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, CheckError> {
     let requests = |trial: &Trial| {
-        trial.calls(since, |call| call.is_vote_request() && call.ended_at.is_some()).into_iter().cloned().collect()
+        trial
+            .calls_since(since, |call| call.is_vote_request() && call.ended_at.is_some())
+            .into_iter()
+            .cloned()
+            .collect()
     };
     match trial.wait_for_election(|trial| Vec::len(&requests(trial)) >= 2)? {
         true => Ok(requests(trial)),
@@ -144,14 +155,14 @@ pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Excha
 
 /// This is a note: the lab's template does not ask for it.
 pub fn old_term(world: &mut World) -> CheckResult {
-    let (mut trial, first) = start_as_voter(world)?;
+    let (mut trial, first_vote) = start_as_voter(world)?;
     trial.add_claim("see 1: request_vote(5, 2) = True")?;
-    let old = request_vote(&mut trial, 3, 3)?;
-    if old.is_truthy() {
+    let old_term_vote = request_vote(&mut trial, 3, 3)?;
+    if old_term_vote.is_truthy() {
         ensure_term_comes_first(&mut trial)?;
-        let proof = vec![first.proof_line(""), old.proof_line("an older term")];
+        let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
         let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
-        return trial.fail(RULE_REJECT_OLD_TERM, message, proof, "never 1: request_vote(3, 3) = True");
+        return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
     }
     Ok("no vote for an older term".to_string())
 }

@@ -24,7 +24,7 @@ struct Submission {
     /// The text beside the link, or in the line above it.
     name: String,
     /// `None`: this line has no link.
-    url: Option<String>,
+    fragment: Option<String>,
 }
 
 struct CheckedLink {
@@ -35,28 +35,28 @@ struct CheckedLink {
 }
 
 /// The table: as text, or for a spreadsheet.
-pub fn format_table(text: &str, for_spreadsheet: bool) -> String {
+pub fn format_table(text: &str, as_csv: bool) -> String {
     let rows: Vec<CheckedLink> = find_submissions(text).into_iter().map(check_submission).collect();
-    if for_spreadsheet {
-        let number = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
+    if as_csv {
+        let number_cell = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
         let header = csv::format_row(&["name", "level", "moves", "fewest", "result"]);
-        let cells = rows.into_iter().map(|CheckedLink { name, level, score, result: words }| {
+        let cells = rows.into_iter().map(|CheckedLink { name, level, score, result }| {
             let (moves, fewest) = score.map_or((None, None), |score| (score.reached, score.fewest));
-            csv::format_row(&[name, level.to_string(), number(moves), number(fewest), words])
+            csv::format_row(&[name, level.to_string(), number_cell(moves), number_cell(fewest), result])
         });
         return header + &cells.collect::<String>();
     }
     let width = rows.iter().map(|row| columns_of(&row.name)).max().unwrap_or_default().min(MAX_NAME_WIDTH);
-    let line = |CheckedLink { name, level, result: words, .. }: &CheckedLink| {
-        format!("{name}{}  {level:<12} {words}\n", " ".repeat(width.saturating_sub(columns_of(name))))
+    let line = |CheckedLink { name, level, result, .. }: &CheckedLink| {
+        format!("{name}{}  {level:<12} {result}\n", " ".repeat(width.saturating_sub(columns_of(name))))
     };
     rows.iter().map(line).collect()
 }
 
-fn check_submission(Submission { name, url }: Submission) -> CheckedLink {
+fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
     let error_row = |result: String| CheckedLink { name: name.clone(), level: "-", score: None, result };
-    let Some(url) = url else { return error_row("no link".to_string()) };
-    let Some(story) = decode_story(&url) else { return error_row("the link is damaged".to_string()) };
+    let Some(fragment) = fragment else { return error_row("no link".to_string()) };
+    let Some(story) = decode_story(&fragment) else { return error_row("the link is damaged".to_string()) };
     let (level, fewest) = match find(&story) {
         Ok(found) => found,
         Err(reason) => return error_row(reason),
@@ -76,40 +76,41 @@ fn find_submissions(text: &str) -> Vec<Submission> {
     let (mut submissions, mut pending_name) = (Vec::new(), None::<String>);
     let (lines, is_mail) = (join_wrapped_links(text), mail::has_soft_breaks(text));
     let header = find_header(&lines);
-    if let Some(at) = header {
-        report(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[at])));
+    if let Some(index) = header {
+        report(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
     }
-    for line in &lines[header.map_or(0, |at| at + 1)..] {
-        let (mut addresses, mut seen) = (Vec::new(), BTreeSet::new());
-        let (mut rest, mut surrounding) = (&**line, Vec::new());
-        while let Some((before, url, after)) = next_link(rest) {
-            surrounding.push(before);
-            if seen.insert(url.clone()) {
-                addresses.push(url);
+    for line in &lines[header.map_or(0, |index| index + 1)..] {
+        let (mut fragments, mut seen) = (Vec::new(), BTreeSet::new());
+        let (mut rest, mut surrounding_text) = (&**line, Vec::new());
+        while let Some((before, fragment, after)) = next_link(rest) {
+            surrounding_text.push(before);
+            if seen.insert(fragment.clone()) {
+                fragments.push(fragment);
             }
             rest = after;
         }
-        surrounding.push(rest);
+        surrounding_text.push(rest);
         // A mail or a chat may have the same link twice, once shortened.
         let successor = |link: &str| seen.range::<str, _>((Excluded(link), Unbounded)).next();
-        addresses.retain(|link| successor(link).is_none_or(|successor| !successor.starts_with(&**link)));
-        let name = surrounding
+        fragments.retain(|link| successor(link).is_none_or(|successor| !successor.starts_with(&**link)));
+        let name = surrounding_text
             .into_iter()
             .map(|text| extract_name(&mail::decode_name(text, is_mail)))
             .find(|name| !name.is_empty());
-        if addresses.is_empty() {
-            let before = name.and_then(|name| pending_name.replace(name));
-            submissions.extend(before.map(|name| Submission { name, url: None }));
+        if fragments.is_empty() {
+            let previous_name = name.and_then(|name| pending_name.replace(name));
+            submissions.extend(previous_name.map(|name| Submission { name, fragment: None }));
             continue;
         }
-        let before = pending_name.take();
-        if let (Some(_), Some(before)) = (&name, &before) {
-            submissions.push(Submission { name: before.clone(), url: None });
+        let previous_name = pending_name.take();
+        if let (Some(_), Some(previous_name)) = (&name, &previous_name) {
+            submissions.push(Submission { name: previous_name.clone(), fragment: None });
         }
-        let name = name.or(before).unwrap_or_default();
-        submissions.extend(addresses.into_iter().map(|url| Submission { name: name.clone(), url: Some(url) }));
+        let name = name.or(previous_name).unwrap_or_default();
+        submissions
+            .extend(fragments.into_iter().map(|fragment| Submission { name: name.clone(), fragment: Some(fragment) }));
     }
-    submissions.extend(pending_name.map(|name| Submission { name, url: None }));
+    submissions.extend(pending_name.map(|name| Submission { name, fragment: None }));
     submissions
 }
 
@@ -127,9 +128,9 @@ fn find_header(lines: &[String]) -> Option<usize> {
 /// The lines of the text. If a mail program has broken a link to a story, its pieces are joined.
 fn join_wrapped_links(text: &str) -> Vec<String> {
     let lines = mail::lines(text);
-    let (mut joined, mut at) = (Vec::new(), 0);
-    while let Some(first) = lines.get(at) {
-        let parts = &lines[at..lines.len().min(at + mail::MAX_WRAPPED_LINES)];
+    let (mut joined, mut index) = (Vec::new(), 0);
+    while let Some(first) = lines.get(index) {
+        let parts = &lines[index..lines.len().min(index + mail::MAX_WRAPPED_LINES)];
         let is_continuation = |next: &usize| {
             parts[next - 1].len() >= *mail::WRAP_WIDTHS.start() && parts[*next].chars().all(is_link_char)
         };
@@ -138,29 +139,30 @@ fn join_wrapped_links(text: &str) -> Vec<String> {
             None => 0,
         };
         // The last piece may instead be the name of the next student. Then a link without a name follows.
-        let mut ends = [max_continuations, max_continuations.saturating_sub(1)];
+        let mut candidates = [max_continuations, max_continuations.saturating_sub(1)];
         if parts
             .get(max_continuations + 1)
             .and_then(|next| next_link(next))
-            .is_some_and(|(beside, ..)| extract_name(beside).is_empty())
+            .is_some_and(|(text_before, ..)| extract_name(text_before).is_empty())
         {
-            ends.reverse();
+            candidates.reverse();
         }
-        let end = ends.into_iter().find(|end| ends_with_valid_story(&parts[..=*end].concat())).unwrap_or(0);
-        joined.push(parts[..=end].concat());
-        at += 1 + end;
+        let last_part =
+            candidates.into_iter().find(|last| ends_with_valid_story(&parts[..=*last].concat())).unwrap_or(0);
+        joined.push(parts[..=last_part].concat());
+        index += 1 + last_part;
     }
     joined
 }
 
 /// The link to a story at the end of the line.
 fn story_at_end(line: &str) -> Option<String> {
-    let (_, address, after) = next_link(line)?;
-    (after.is_empty() && address.starts_with(STORY_PREFIX)).then_some(address)
+    let (_, fragment, after) = next_link(line)?;
+    (after.is_empty() && fragment.starts_with(STORY_PREFIX)).then_some(fragment)
 }
 
-fn decode_story(address: &str) -> Option<String> {
-    link::resolve(address, &[PAGE_STORIES, LEVELS])
+fn decode_story(fragment: &str) -> Option<String> {
+    link::resolve(fragment, &[PAGE_STORIES, LEVELS])
 }
 
 /// Whether a link of this version can have this character.
@@ -170,7 +172,7 @@ fn is_link_char(c: char) -> bool {
 
 /// Does the line end with a story that can be read to its end?
 fn ends_with_valid_story(line: &str) -> bool {
-    let story = story_at_end(line).and_then(|address| decode_story(&address));
+    let story = story_at_end(line).and_then(|fragment| decode_story(&fragment));
     story.is_some_and(|story| play::Story::read(&story).wrong.is_none())
 }
 
@@ -178,26 +180,26 @@ fn ends_with_valid_story(line: &str) -> bool {
 fn next_link(text: &str) -> Option<(&str, String, &str)> {
     // Mail filters replace links by their own ones, in which `#` is a code or `*`.
     let mut in_url = false;
-    let fragment_start = text.match_indices([' ', ':', '#', '%', '=', '*']).find_map(|(at, c)| {
-        let rest = &text[at..];
+    let fragment_start = text.match_indices([' ', ':', '#', '%', '=', '*']).find_map(|(offset, c)| {
+        let rest = &text[offset..];
         in_url = c != " " && (in_url || rest.starts_with("://") || rest.starts_with("%3A%2F%2F"));
-        let mark = ["#", "%23", "%2523", "=23", "*"].into_iter().find(|mark| rest.starts_with(mark))?;
-        let is_link = rest[mark.len()..].starts_with(STORY_PREFIX) || in_url && ["#", "%23"].contains(&mark);
-        is_link.then_some(at + mark.len())
+        let separator = ["#", "%23", "%2523", "=23", "*"].into_iter().find(|separator| rest.starts_with(separator))?;
+        let is_link = rest[separator.len()..].starts_with(STORY_PREFIX) || in_url && ["#", "%23"].contains(&separator);
+        is_link.then_some(offset + separator.len())
     })?;
-    let (mut address, mut rest) = (String::new(), &text[fragment_start..]);
+    let (mut fragment, mut rest) = (String::new(), &text[fragment_start..]);
     while let Some(c) = rest.chars().next() {
-        let code = rest.get(1..3).filter(|code| "%=".contains(c) && code.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        let is_legacy_char = !address.starts_with(STORY_PREFIX) && "+;~':!*()".contains(c);
-        match code {
+        let hex = rest.get(1..3).filter(|hex| "%=".contains(c) && hex.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        let is_legacy_char = !fragment.starts_with(STORY_PREFIX) && "+;~':!*()".contains(c);
+        match hex {
             // No story has this. Some filters write it after the link.
             None if rest.starts_with("__") => break,
-            Some(code) => address.push_str(&format!("%{code}")),
+            Some(hex) => fragment.push_str(&format!("%{hex}")),
             None if INVISIBLE_CHARS.contains(&c) => {}
-            None if is_link_char(c) || is_legacy_char => address.push(c),
+            None if is_link_char(c) || is_legacy_char => fragment.push(c),
             None => break,
         }
-        rest = &rest[code.map_or(c.len_utf8(), |code| 1 + code.len())..];
+        rest = &rest[hex.map_or(c.len_utf8(), |hex| 1 + hex.len())..];
     }
     let before = &text[..fragment_start];
     if !before.ends_with('#') || rest.starts_with(['_', '/']) {
@@ -206,18 +208,18 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
     }
     let link_start = ["http", "file:"].into_iter().filter_map(|scheme| before.find(scheme)).min();
     let link_start = link_start.unwrap_or_else(|| before.len() - before.rsplit(DELIMITERS).next().map_or(0, str::len));
-    Some((&text[..link_start], address, rest))
+    Some((&text[..link_start], fragment, rest))
 }
 
 /// The name of the student in the text beside a link, without the signs of a mail, a table or a web page.
 fn extract_name(text: &str) -> String {
-    let after_tag = |(at, part): (usize, &str)| match at {
+    let after_tag = |(index, part): (usize, &str)| match index {
         0 => part.to_string(),
         _ => part.split_once('>').map_or(String::new(), |(_, after)| after.to_string()),
     };
-    let plain = text.split('<').enumerate().map(after_tag).collect::<Vec<_>>().join(" ");
-    let plain = plain.replace("HYPERLINK", "").replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
-    plain.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
+    let name = text.split('<').enumerate().map(after_tag).collect::<Vec<_>>().join(" ");
+    let name = name.replace("HYPERLINK", "").replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
+    name.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
 }
 
 #[cfg(test)]
@@ -231,7 +233,7 @@ mod tests {
         format!("http://127.0.0.1:8080/#{}", link::address(&format!("{level}{moves}")))
     }
 
-    fn results(text: &str) -> Vec<(String, String)> {
+    fn check_text(text: &str) -> Vec<(String, String)> {
         find_submissions(text).into_iter().map(check_submission).map(|row| (row.name, row.result)).collect()
     }
 
@@ -239,10 +241,10 @@ mod tests {
     fn finds_links_in_all_formats() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
         let (page, story) = link.split_once('#').unwrap();
-        let wrap = |width: usize, end: &str| {
+        let wrap = |width: usize, line_suffix: &str| {
             let line = format!("s1 {link}");
             let parts: Vec<&str> = line.as_bytes().chunks(width).map(|part| str::from_utf8(part).unwrap()).collect();
-            parts.join(&format!("{end}\r\n"))
+            parts.join(&format!("{line_suffix}\r\n"))
         };
         for text in [
             format!("s1 {link}"),
@@ -269,8 +271,8 @@ mod tests {
             wrap(100, "="),
             wrap(70, "="),
         ] {
-            let reached = "reached with 3 moves, the fewest".to_string();
-            assert_eq!(results(&text), [("s1".to_string(), reached)], "{text}");
+            let expected = "reached with 3 moves, the fewest".to_string();
+            assert_eq!(check_text(&text), [("s1".to_string(), expected)], "{text}");
         }
     }
 
@@ -278,46 +280,49 @@ mod tests {
     fn decodes_non_ascii_names_and_joins_their_links() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
         // Breaks the line where the sizes of its parts would exceed the width.
-        let wrap = |parts: Vec<String>, size: fn(&str) -> usize, width: usize, end: &str| {
+        let wrap = |parts: Vec<String>, measure: fn(&str) -> usize, width: usize, line_suffix: &str| {
             let (mut text, mut column) = (String::new(), 0);
             for part in parts {
-                if column + size(&part) > width {
-                    (text, column) = (format!("{text}{end}\r\n"), 0);
+                if column + measure(&part) > width {
+                    (text, column) = (format!("{text}{line_suffix}\r\n"), 0);
                 }
-                (text, column) = (text + &part, column + size(&part));
+                (text, column) = (text + &part, column + measure(&part));
             }
             text
         };
-        let code =
+        let encode_byte =
             |byte: u8| if byte.is_ascii() && byte != b'=' { char::from(byte).into() } else { format!("={byte:02X}") };
-        let sizes: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), columns_of];
+        let width_measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), columns_of];
         for name in ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"]
         {
             for link in mail::tests::filtered_variants(&link).into_iter().chain([link.clone()]) {
                 let line = format!("{name} {link}");
-                let mut texts =
-                    vec![line.bytes().map(code).collect(), wrap(line.bytes().map(code).collect(), str::len, 75, "=")];
-                if let Ok(latin) = line.chars().map(u8::try_from).collect::<Result<Vec<u8>, _>>() {
-                    texts.push(wrap(latin.into_iter().map(code).collect(), str::len, 75, "="));
+                let mut texts = vec![
+                    line.bytes().map(encode_byte).collect(),
+                    wrap(line.bytes().map(encode_byte).collect(), str::len, 75, "="),
+                ];
+                if let Ok(latin1) = line.chars().map(u8::try_from).collect::<Result<Vec<u8>, _>>() {
+                    texts.push(wrap(latin1.into_iter().map(encode_byte).collect(), str::len, 75, "="));
                 }
-                for (size, width) in sizes.into_iter().flat_map(|size| [(size, 72), (size, 78)]) {
-                    let wrapped = |end| wrap(line.chars().map(String::from).collect(), size, width, end);
+                for (measure, width) in width_measures.into_iter().flat_map(|measure| [(measure, 72), (measure, 78)]) {
+                    let wrapped =
+                        |line_suffix| wrap(line.chars().map(String::from).collect(), measure, width, line_suffix);
                     texts.extend([wrapped(""), wrapped("=")]);
                 }
                 for text in texts {
-                    let reached = "reached with 3 moves, the fewest".to_string();
-                    assert_eq!(results(&text), [(name.to_string(), reached)], "{text}");
+                    let expected = "reached with 3 moves, the fewest".to_string();
+                    assert_eq!(check_text(&text), [(name.to_string(), expected)], "{text}");
                 }
             }
         }
-        assert_eq!(results(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
+        assert_eq!(check_text(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
         assert_eq!(mail::decode_name("s2 id=41", true), "s2 id=41");
     }
 
     #[test]
     fn skips_header_but_keeps_rows_without_link() {
         let link = solution_link("timer 1");
-        for (above, row) in [
+        for (header, row) in [
             ("Name,Link", "NAME,LINK"),
             ("Lab 3, group A\nName,Link", "NAME,LINK"),
             ("sep=;\nAbgaben;;\nMatrikelnummer;Lösung;Kommentar", "NAME;LINK;"),
@@ -329,22 +334,22 @@ mod tests {
             ("", "NAME,LINK"),
         ] {
             let row = |name, link| row.replace("NAME", name).replace("LINK", link);
-            let rows = results(&format!("{above}\n{}\n{}\n{}", row("s1", ""), row("s2", &link), row("s3", "")));
+            let rows = check_text(&format!("{header}\n{}\n{}\n{}", row("s1", ""), row("s2", &link), row("s3", "")));
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
-            assert_eq!(rows, ["s1: no link", "s2: not reached; 1 move so far", "s3: no link"], "{above}");
+            assert_eq!(rows, ["s1: no link", "s2: not reached; 1 move so far", "s3: no link"], "{header}");
         }
         for text in ["Müller, Anna\nMeier, Carl\nSchmidt, Bob ", "s1,\ns2,no link yet\ns3,"] {
-            assert_eq!(results(&format!("{text}{link}")).len(), 3, "{text}");
+            assert_eq!(check_text(&format!("{text}{link}")).len(), 3, "{text}");
         }
     }
 
     #[test]
-    fn a_student_never_gets_the_solution_in_the_next_line() {
+    fn rewritten_links_stay_with_their_students() {
         let (unsolved, solved) = (solution_link("timer 1"), solution_link("timer 1\ntimer 2\ntimer 3"));
         for (unsolved, solved) in
             mail::tests::filtered_variants(&unsolved).iter().zip(mail::tests::filtered_variants(&solved))
         {
-            let rows = results(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
+            let rows = check_text(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
             let expected = ["s1: not reached; 1 move so far", "s2: reached with 3 moves, the fewest", "s3: no link"];
             assert_eq!(rows, expected, "{solved}");
@@ -353,12 +358,12 @@ mod tests {
 
     #[test]
     fn reports_one_result_row_per_student() {
-        let (slow, part) = (solution_link("timer 1\ndeliver\ntimer 2\ntimer 3"), solution_link("timer 1"));
+        let (unsolved_long, unsolved) = (solution_link("timer 1\ndeliver\ntimer 2\ntimer 3"), solution_link("timer 1"));
         let text = format!(
-            "s1 {slow}\ns2\ns3 {part}\ns4 {}\ns5 http://127.0.0.1:8080/#figure8\ns6 {part}_C3",
-            &part[..part.len() - 3]
+            "s1 {unsolved_long}\ns2\ns3 {unsolved}\ns4 {}\ns5 http://127.0.0.1:8080/#figure8\ns6 {unsolved}_C3",
+            &unsolved[..unsolved.len() - 3]
         );
-        let actual = results(&text);
+        let actual = check_text(&text);
         let names: Vec<&str> = actual.iter().map(|(name, _)| &**name).collect();
         assert_eq!(names, ["s1", "s2", "s3", "s4", "s5", "s6"]);
         for ((_, result), expected) in actual.iter().zip([
@@ -372,8 +377,8 @@ mod tests {
             assert!(result.starts_with(expected), "{result}");
         }
         // If the name of a student is a number, it could also be the end of the link above it.
-        let rows = format!("1042\n{part}\n1043\n{part}");
-        assert_eq!(results(&rows).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
+        let rows = format!("1042\n{unsolved}\n1043\n{unsolved}");
+        assert_eq!(check_text(&rows).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
         let table = format_table(&text, true);
         assert!(table.starts_with("name,level,moves,fewest,result\r\ns1,nobody-wins,,3,"), "{table}");
     }

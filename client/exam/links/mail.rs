@@ -10,7 +10,7 @@ pub const WRAP_WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
 /// The most filters that a link may have passed.
 const MAX_NESTED_FILTERS: usize = 8;
 /// The alphabet of base64url (RFC 4648 §5).
-const BASE64: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 /// The characters that end a filter's link in a mail, a table or a web page.
 const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
@@ -20,10 +20,10 @@ pub fn lines(text: &str) -> Vec<String> {
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
     let (mut joined, mut rest) = (Vec::new(), &lines[..]);
     while let Some(first) = rest.first() {
-        let (line, parts) =
+        let (line, part_count) =
             join_quoted_printable(rest).or_else(|| join_wrapped_link(rest)).unwrap_or((first.to_string(), 1));
         joined.push(line.split_inclusive(LINK_TERMINATORS).map(unwrap_filter_links).collect());
-        rest = &rest[parts..];
+        rest = &rest[part_count..];
     }
     joined
 }
@@ -38,10 +38,10 @@ fn wrap_width(lines: &[&str]) -> usize {
 /// Decodes a name in quoted-printable, like `J=C3=BCrgen`. A text like `group=C1` could be Latin-1 with one code. So
 /// that counts only if the name is known to be `is_mail`.
 pub fn decode_name(name: &str, is_mail: bool) -> String {
-    let is_latin = |bytes: &[u8]| is_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
+    let is_latin1 = |bytes: &[u8]| is_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
     match String::from_utf8(decode_escaped_bytes(name.as_bytes(), b'=')) {
         Ok(text) if name.is_ascii() && !text.is_ascii() => text,
-        Err(error) if name.is_ascii() && is_latin(error.as_bytes()) => {
+        Err(error) if name.is_ascii() && is_latin1(error.as_bytes()) => {
             error.as_bytes().iter().copied().map(char::from).collect()
         }
         _ => name.to_string(),
@@ -57,23 +57,23 @@ pub fn has_soft_breaks(text: &str) -> bool {
 /// `=`. A link may end with `=`, too. Then the next line is another student's, and must not be joined.
 fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     let (wrap_width, mut is_encoded, mut line) = (wrap_width(lines), true, String::new());
-    for (at, part) in lines.iter().enumerate() {
-        let next = lines.get(at + 1).copied().unwrap_or_default();
-        let before = part.strip_suffix('=').filter(|before| {
-            is_encoded &= is_quoted_printable(before, next);
+    for (index, part) in lines.iter().enumerate() {
+        let next = lines.get(index + 1).copied().unwrap_or_default();
+        let content = part.strip_suffix('=').filter(|content| {
+            is_encoded &= is_quoted_printable(content, next);
             let is_long = wrap_width >= *WRAP_WIDTHS.start();
             let is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
-            match at {
-                0 if starts_new_link("", before) && starts_new_link(before, next) => false,
+            match index {
+                0 if starts_new_link("", content) && starts_new_link(content, next) => false,
                 0 if is_encoded && is_long && (WRAP_WIDTHS.contains(&wrap_width) || is_too_long_for_name) => true,
                 // Some programs break lines like this without encoding them. Then the pieces have the same length.
                 0 => next.len() == wrap_width && next.ends_with('='),
-                _ => is_encoded || part.len() == wrap_width && !starts_new_link(before, next),
+                _ => is_encoded || part.len() == wrap_width && !starts_new_link(content, next),
             }
         });
-        line.push_str(before.unwrap_or(part));
-        if before.is_none() || next.is_empty() {
-            return (at > 0).then_some((line, at + 1));
+        line.push_str(content.unwrap_or(part));
+        if content.is_none() || next.is_empty() {
+            return (index > 0).then_some((line, index + 1));
         }
     }
     None
@@ -81,16 +81,17 @@ fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
 
 /// Whether quoted-printable may have written this piece. It writes each `=` as `=3D`, also after `?url` or `&e`.
 fn is_quoted_printable(part: &str, next: &str) -> bool {
-    let is_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
-    let has_codes = part.split('=').skip(1).all(|code| code.bytes().take(2).filter(is_digit).count() == 2);
+    let is_hex_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
+    let has_valid_escapes =
+        part.split('=').skip(1).all(|escape| escape.bytes().take(2).filter(is_hex_digit).count() == 2);
     let ends_with_parameter = part.trim_end_matches(|symbol: char| symbol.is_ascii_alphabetic()).ends_with(['?', '&']);
-    has_codes && (!ends_with_parameter || next.contains("=3D"))
+    has_valid_escapes && (!ends_with_parameter || next.contains("=3D"))
 }
 
 /// Whether a new link begins in this line, and not one inside of a filter's link. `before` is the text before the line.
 fn starts_new_link(before: &str, line: &str) -> bool {
     let starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
-    starts.map(|(at, _)| if at == 0 { before } else { &line[..at] }).any(|before| !before.ends_with('_'))
+    starts.map(|(offset, _)| if offset == 0 { before } else { &line[..offset] }).any(|before| !before.ends_with('_'))
 }
 
 /// The first line and the number of its pieces, if it ends with a filter's link that was broken without a sign. All
@@ -102,18 +103,18 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     if !is_wrapped || !starts_new_link("", lines[0]) {
         return None;
     }
-    let is_continuation = |at: &usize| {
-        let (before, line) = (lines[at - 1], lines[*at]);
+    let is_continuation = |index: &usize| {
+        let (previous, line) = (lines[index - 1], lines[*index]);
         // A line above a link is the name of the next student.
-        let is_name = lines.get(at + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
-        (*at == 1 || before.len() == wrap_width)
+        let is_name = lines.get(index + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
+        (*index == 1 || previous.len() == wrap_width)
             && !line.contains([' ', '\t'])
-            && !starts_new_link(before, line)
+            && !starts_new_link(previous, line)
             && !is_name
     };
-    let parts = 1 + (1..lines.len().min(MAX_WRAPPED_LINES)).take_while(is_continuation).count();
-    let line = lines[..parts].concat();
-    line.rsplit(' ').next().and_then(redirect_target).map(|_| (line, parts))
+    let part_count = 1 + (1..lines.len().min(MAX_WRAPPED_LINES)).take_while(is_continuation).count();
+    let line = lines[..part_count].concat();
+    line.rsplit(' ').next().and_then(redirect_target).map(|_| (line, part_count))
 }
 
 /// The word with the original link, if it has a filter's link.
@@ -130,20 +131,21 @@ fn unwrap_filter_links(word: &str) -> String {
 /// The link to which a filter's link redirects. `None`: this is no filter's link.
 fn redirect_target(link: &str) -> Option<String> {
     // A filter encodes the `#` before the story.
-    let inner = link.find("://").filter(|_| !link.contains('#'))? + 1;
-    let starts = ["http", "file"].into_iter().flat_map(|scheme| link[inner..].match_indices(scheme));
-    let starts = starts.map(|(at, _)| inner + at);
-    let starts = starts.filter(|at| ["=", "=3D", "/", "__"].iter().any(|before| link[..*at].ends_with(before)));
+    let search_start = link.find("://").filter(|_| !link.contains('#'))? + 1;
+    let starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
+    let starts = starts.map(|(offset, _)| search_start + offset);
+    let starts = starts.filter(|offset| ["=", "=3D", "/", "__"].iter().any(|before| link[..*offset].ends_with(before)));
     // Another parameter may be a link, too.
-    let parameter = link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
-    let start = starts.filter(|at| Some(*at) > parameter).min()?;
-    let (filter, value) = link.split_at(start);
-    if filter.ends_with("/v3/__") {
+    let story_parameter =
+        link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
+    let start = starts.filter(|offset| Some(*offset) > story_parameter).min()?;
+    let (prefix, value) = link.split_at(start);
+    if prefix.ends_with("/v3/__") {
         return Some(decode_proofpoint_v3(value));
     }
     let value = value.split('&').next()?;
     // Proofpoint's version 2 writes `-` for `%`, and `_` for `/`.
-    let value = if filter.contains("/v2/url?") { value.replace('-', "%").replace('_', "/") } else { value.to_string() };
+    let value = if prefix.contains("/v2/url?") { value.replace('-', "%").replace('_', "/") } else { value.to_string() };
     decode_escapes(value.as_bytes(), b'%').filter(|link| link.contains("://"))
 }
 
@@ -151,20 +153,20 @@ fn redirect_target(link: &str) -> Option<String> {
 /// next one of them, `**A` for the next two, `**B` for three, and so on.
 fn decode_proofpoint_v3(value: &str) -> String {
     let Some((link, rest)) = value.rsplit_once("__;") else { return value.to_string() };
-    let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64.find(digit)).collect();
-    let bit = |at: usize| (digits[at / 6] >> (5 - at % 6)) as u8 & 1;
-    let mut replaced =
-        (0..digits.len() * 6 / 8).map(|at| (0..8).fold(0, |byte, place| byte << 1 | bit(8 * at + place)));
+    let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64URL.find(digit)).collect();
+    let bit = |index: usize| (digits[index / 6] >> (5 - index % 6)) as u8 & 1;
+    let mut replacements =
+        (0..digits.len() * 6 / 8).map(|index| (0..8).fold(0, |byte, bit_index| byte << 1 | bit(8 * index + bit_index)));
     let (mut bytes, mut rest) = (Vec::new(), link.as_bytes());
     loop {
         rest = match rest {
             [] => return String::from_utf8_lossy(&bytes).into_owned(),
             [b'*', b'*', count, rest @ ..] => {
-                bytes.extend(replaced.by_ref().take(2 + BASE64.find(char::from(*count)).unwrap_or(0)));
+                bytes.extend(replacements.by_ref().take(2 + BASE64URL.find(char::from(*count)).unwrap_or(0)));
                 rest
             }
             [byte, rest @ ..] => {
-                bytes.push(if *byte == b'*' { replaced.next().unwrap_or(*byte) } else { *byte });
+                bytes.push(if *byte == b'*' { replacements.next().unwrap_or(*byte) } else { *byte });
                 rest
             }
         };
@@ -192,7 +194,7 @@ pub mod tests {
     fn proofpoint_v3(link: &str) -> String {
         let bits: String = link.matches(['#', '%']).map(|symbol| format!("{:08b}", symbol.as_bytes()[0])).collect();
         let digit = |bits: &[u8]| usize::from_str_radix(&format!("{:0<6}", str::from_utf8(bits).unwrap()), 2).unwrap();
-        let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64[digit(bits)..][..1]).collect();
+        let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64URL[digit(bits)..][..1]).collect();
         format!("https://filter.example/v3/__{}__;{digits}!!ABC$", link.replace(['#', '%'], "*"))
     }
 
@@ -204,9 +206,9 @@ pub mod tests {
         twice.chain(once.clone()).collect()
     }
 
-    fn wrap(line: &str, wrap_width: usize, end: &str) -> String {
+    fn wrap(line: &str, wrap_width: usize, line_suffix: &str) -> String {
         let parts: Vec<&str> = line.as_bytes().chunks(wrap_width).map(|part| str::from_utf8(part).unwrap()).collect();
-        parts.join(&format!("{end}\r\n"))
+        parts.join(&format!("{line_suffix}\r\n"))
     }
 
     #[test]
@@ -216,17 +218,21 @@ pub mod tests {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
             let name = "s".repeat(1 + length / 4);
             for line in filtered_variants(&link).into_iter().map(|link| format!("{name} {link}")) {
-                let quoted = wrap(&line.replace('=', "=3D"), 75, "=");
-                for text in [quoted, wrap(&line, 76, ""), line] {
+                let quoted_printable = wrap(&line.replace('=', "=3D"), 75, "=");
+                for text in [quoted_printable, wrap(&line, 76, ""), line] {
                     let next = format!("s2 {link}");
                     assert_eq!(lines(&format!("{text}\n{next}")), [format!("{name} {link}"), next], "{text}");
                 }
             }
         }
-        let file = format!("s1 https://files.example/{}", "x".repeat(40));
-        for first in
-            ["s1 =".to_string(), file.clone(), format!("{file}="), format!("{file}=="), format!("{file}?key=MA=")]
-        {
+        let file_link = format!("s1 https://files.example/{}", "x".repeat(40));
+        for first in [
+            "s1 =".to_string(),
+            file_link.clone(),
+            format!("{file_link}="),
+            format!("{file_link}=="),
+            format!("{file_link}?key=MA="),
+        ] {
             let link = "http://127.0.0.1:8080/#story.lab.3";
             for next in [link.to_string(), outlook(link)] {
                 assert_eq!(lines(&format!("{first}\ns2,{next}")), [first.clone(), format!("s2,{link}")]);
@@ -235,7 +241,7 @@ pub mod tests {
     }
 
     #[test]
-    fn one_code_of_proofpoint_may_stand_for_several_characters() {
+    fn proofpoint_v3_expands_multi_character_placeholder() {
         assert_eq!(decode_proofpoint_v3("http://a/*x**Ay__;IyUl!!ABC$"), "http://a/#x%%y");
     }
 }

@@ -48,7 +48,7 @@ pub enum NodeState {
     /// The node listens at localhost alone: other containers could not call it.
     LocalhostOnly,
     /// A story answers for the node.
-    Simulated(Manner),
+    Stub(Manner),
 }
 
 /// A fault of the network in one direction.
@@ -94,7 +94,7 @@ pub struct History {
     /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) takes them.
     pub events: Vec<(f64, RunEvent)>,
     /// When a node was last started or stopped, or got a fault. For a pause: when the pause ends.
-    pub disturbed_at: f64,
+    pub last_disruption_at: f64,
     /// Faults from the first node to the second.
     pub link_faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     /// When a split vote was last forced.
@@ -127,29 +127,31 @@ impl History {
     }
 
     /// The newest answer of a node to is_leader(), unless it is old or the node no longer serves.
-    pub fn is_leader_response(&self, node: NodeId, now: f64) -> Option<&Exchange> {
+    pub fn latest_is_leader_call(&self, node: NodeId, now: f64) -> Option<&Exchange> {
         let started_at = *self.started_at.get(&node)?;
-        let newest = self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
-        let mut newest = newest.filter(|call| call.to == node && call.request.method == "is_leader");
-        let newest = newest.find(|call| call.ended_at.is_some_and(|ended| ended > now - IS_LEADER_TTL))?;
+        let recent_calls =
+            self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
+        let mut recent_calls = recent_calls.filter(|call| call.to == node && call.request.method == "is_leader");
+        let latest_call =
+            recent_calls.find(|call| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL))?;
         let is_serving = matches!(self.nodes.get(&node), Some(NodeState::Serving(_)));
-        (is_serving && matches!(newest.response, Some(MethodResponse::Value(_)))).then_some(newest)
+        (is_serving && matches!(latest_call.response, Some(MethodResponse::Value(_)))).then_some(latest_call)
     }
 
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
-        nodes.filter(|node| self.is_leader_response(*node, now).is_some_and(Exchange::is_truthy)).collect()
+        nodes.filter(|node| self.latest_is_leader_call(*node, now).is_some_and(Exchange::is_truthy)).collect()
     }
 
-    pub fn record_disturbance(&mut self, at: f64, event: RunEvent) {
-        let lasts = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &event { lasts.as_secs_f64() } else { 0.0 };
-        self.disturbed_at = self.disturbed_at.max(at + lasts);
+    pub fn record_disruption(&mut self, at: f64, event: RunEvent) {
+        let duration = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &event { lasts.as_secs_f64() } else { 0.0 };
+        self.last_disruption_at = self.last_disruption_at.max(at + duration);
         self.events.push((at, event));
     }
 
     pub fn record_stop(&mut self, node: NodeId, at: f64) {
         if !matches!(self.nodes.insert(node, NodeState::Stopped), None | Some(NodeState::Stopped)) {
-            self.record_disturbance(at, RunEvent::Stopped(node));
+            self.record_disruption(at, RunEvent::Stopped(node));
         }
     }
 }
@@ -261,8 +263,8 @@ impl Exchange {
             // Python's server writes `<class 'ValueError'>:why`.
             Some(MethodResponse::Fault(reason)) => {
                 let reason = reason.lines().last().unwrap_or_default();
-                let named = reason.strip_prefix("<class '").and_then(|reason| reason.split_once("'>:"));
-                let (name, reason) = named.unwrap_or(("exception", reason));
+                let class_and_message = reason.strip_prefix("<class '").and_then(|reason| reason.split_once("'>:"));
+                let (name, reason) = class_and_message.unwrap_or(("exception", reason));
                 format!("{name}: {}", plain(reason))
             }
             None => if self.ended_at.is_some() { "no answer" } else { "no answer yet" }.to_string(),

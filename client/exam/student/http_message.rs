@@ -23,15 +23,15 @@ enum BodyLength {
 
 impl HttpMessage {
     /// A new message, like those of Python's client and server.
-    pub fn new(line: &str, body: &str) -> HttpMessage {
-        let head = format!("{line}\r\nContent-Type: text/xml\r\nContent-Length: {}\r\n\r\n", body.len());
+    pub fn new(start_line: &str, body: &str) -> HttpMessage {
+        let head = format!("{start_line}\r\nContent-Type: text/xml\r\nContent-Length: {}\r\n\r\n", body.len());
         HttpMessage { bytes: format!("{head}{body}").into_bytes(), body: body.into(), keep_alive: false }
     }
 
     /// The next message; `None` at the end of the connection.
     pub fn read(source: &mut impl BufRead) -> io::Result<Option<HttpMessage>> {
         let mut bytes = Vec::new();
-        let (mut length, mut closes) = (BodyLength::Unknown, false);
+        let (mut length, mut closes_connection) = (BodyLength::Unknown, false);
         loop {
             let start = bytes.len();
             let line = append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
@@ -42,10 +42,10 @@ impl HttpMessage {
                     length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
                 }
                 Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
-                Some(("connection", value)) => closes = value.trim() == "close",
+                Some(("connection", value)) => closes_connection = value.trim() == "close",
                 _ if start > 0 => {}
                 _ => {
-                    closes = line.contains("http/1.0");
+                    closes_connection = line.contains("http/1.0");
                     // An answer without a body.
                     if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
                         length = BodyLength::Known(0);
@@ -54,7 +54,7 @@ impl HttpMessage {
             }
         }
         let head_len = bytes.len();
-        let (body, is_open) = match length {
+        let (body, stays_open) = match length {
             BodyLength::Chunked => (append_chunks(source, &mut bytes)?, true),
             BodyLength::Known(length) => {
                 source.take(length.min(MAX_BODY) as u64).read_to_end(&mut bytes)?;
@@ -70,7 +70,7 @@ impl HttpMessage {
             }
             BodyLength::Unknown => (Vec::new(), true),
         };
-        Ok(Some(HttpMessage { bytes, body, keep_alive: is_open && !closes }))
+        Ok(Some(HttpMessage { bytes, body, keep_alive: stays_open && !closes_connection }))
     }
 
     /// The bytes of this request without its header `Accept-Encoding`. With it, Python's server compresses a long
@@ -88,8 +88,8 @@ impl HttpMessage {
     /// The XML-RPC call in this request. Any other request becomes a call like `POST /vote(BODY)`.
     pub fn to_method_call(&self) -> MethodCall {
         MethodCall::read(&self.body).unwrap_or_else(|_| {
-            let line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-            let method = String::from_utf8_lossy(line).split(" HTTP").next().unwrap_or_default().to_string();
+            let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
+            let method = String::from_utf8_lossy(request_line).split(" HTTP").next().unwrap_or_default().to_string();
             MethodCall { method, params: vec![Value::Text(String::from_utf8_lossy(&self.body).into_owned())] }
         })
     }

@@ -44,9 +44,9 @@ pub struct Network {
 impl Network {
     pub fn open() -> Result<Arc<Network>, Failure> {
         let listen = || {
-            let opened =
+            let result =
                 TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| Ok((listener.local_addr()?, listener)));
-            opened.map_err(|error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}")))
+            result.map_err(|error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}")))
         };
         let (directory, directory_listener) = listen()?;
         let (relay, relay_listener) = listen()?;
@@ -76,13 +76,13 @@ impl Network {
         !matches!(self.history().nodes.get(&node), Some(NodeState::Stopped) | None)
     }
 
-    pub fn record_exception(&self, node: NodeId, raised: PrintedException) {
+    pub fn record_exception(&self, node: NodeId, exception: PrintedException) {
         let (mut history, now) = (self.history(), self.clock.now());
-        if raised.ends_thread {
+        if exception.ends_thread {
             history.thread_died_at.insert(node, now);
         }
         if history.events.len() < MAX_PENDING_EVENTS {
-            history.events.push((now, RunEvent::Raised(node, raised)));
+            history.events.push((now, RunEvent::Raised(node, exception)));
         }
     }
 
@@ -108,28 +108,28 @@ impl Network {
         BufReader::new(&stream).take(1000).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
         let node = |word: &str| word.parse().map(NodeId).unwrap_or(NodeId(0));
-        let number = |word: &str| word.parse::<u16>().unwrap_or(0);
+        let parse_port = |word: &str| word.parse::<u16>().unwrap_or(0);
         let response = match words[..] {
             ["hello", sender] => return self.watch_process(node(sender), stream),
-            ["call", sender, other, LAB_PORT, from] => {
-                let response = self.resolve(node(sender), node(other));
+            ["call", sender, target, LAB_PORT, source_port] => {
+                let response = self.resolve(node(sender), node(target));
                 if response == "there" {
-                    self.history().expected_connections.insert(number(from), (node(sender), node(other)));
+                    self.history().expected_connections.insert(parse_port(source_port), (node(sender), node(target)));
                     return write!(&stream, "{}", self.relay.port());
                 }
                 response.to_string()
             }
-            ["call", sender, other, port, _] => self.resolve_other_port(node(sender), node(other), port),
+            ["call", sender, target, port, _] => self.resolve_other_port(node(sender), node(target), port),
             ["serve", sender, LAB_PORT, port, scope] => {
                 self.history().nodes.entry(node(sender)).and_modify(|node| match (scope, &node) {
-                    ("all", _) => *node = NodeState::Serving(number(port)),
+                    ("all", _) => *node = NodeState::Serving(parse_port(port)),
                     (_, NodeState::Serving(_)) => {}
                     _ => *node = NodeState::LocalhostOnly,
                 });
                 "ok".to_string()
             }
-            ["serve", sender, other, port, _] => {
-                self.history().ports.insert((node(sender), other.to_string()), number(port));
+            ["serve", sender, nominal_port, port, _] => {
+                self.history().ports.insert((node(sender), nominal_port.to_string()), parse_port(port));
                 "ok".to_string()
             }
             ["unseen", sender, ..] => {
@@ -142,14 +142,14 @@ impl Network {
         write!(&stream, "{response}")
     }
 
-    fn resolve(&self, sender: NodeId, other: NodeId) -> &'static str {
+    fn resolve(&self, sender: NodeId, target: NodeId) -> &'static str {
         let mut history = self.history();
         // Behind a cut link a node looks like a stopped one.
-        let is_cut = history.link_faults.get(&(sender, other)) == Some(&LinkFault::Cut);
-        match history.nodes.get(&other).filter(|_| !is_cut) {
+        let is_cut = history.link_faults.get(&(sender, target)) == Some(&LinkFault::Cut);
+        match history.nodes.get(&target).filter(|_| !is_cut) {
             Some(NodeState::Serving(_)) => "there",
             Some(NodeState::Starting | NodeState::LocalhostOnly) => "refused",
-            Some(NodeState::Stopped | NodeState::Simulated(_)) | None => {
+            Some(NodeState::Stopped | NodeState::Stub(_)) | None => {
                 history.failed_lookups.push(self.clock.now());
                 "gone"
             }
@@ -157,19 +157,19 @@ impl Network {
     }
 
     /// The real port, if the node serves this one. Such a connection does not pass through the relay.
-    fn resolve_other_port(&self, sender: NodeId, other: NodeId, port: &str) -> String {
+    fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
         // The answer to a datagram goes to the real port that it came from.
-        let real =
+        let known_real_port =
             port.trim_end_matches("/udp").parse().ok().filter(|port| history.ports.values().any(|real| real == port));
-        let Some(real_port) = history.ports.get(&(other, port.to_string())).copied().or(real) else {
+        let Some(real_port) = history.ports.get(&(target, port.to_string())).copied().or(known_real_port) else {
             history
                 .wrong_port_warning
                 .get_or_insert(format!("{sender} calls port {port}; the lab requires {LAB_PORT}"));
             return "refused".to_string();
         };
-        if sender != other {
-            let warning = || format!("{sender} calls port {port} of {other}, which the live page cannot show");
+        if sender != target {
+            let warning = || format!("{sender} calls port {port} of {target}, which the live page cannot show");
             history.untraceable_warning.get_or_insert_with(warning);
         }
         real_port.to_string()
@@ -182,7 +182,7 @@ impl Network {
         let result = stream.read(&mut [0]);
         let mut history = self.history();
         // The node may have been started again since then.
-        if history.processes.get(&node).is_some_and(|(latest, _)| *latest == port) {
+        if history.processes.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
             history.processes.remove(&node);
             history.record_stop(node, self.clock.now());
         }
@@ -191,19 +191,19 @@ impl Network {
 
     /// Passes on the calls of one connection.
     fn relay(&self, stream: TcpStream) -> io::Result<()> {
-        let caller = self.history().expected_connections.remove(&stream.peer_addr()?.port());
-        let Some((from, to)) = caller else { return Ok(()) };
+        let endpoints = self.history().expected_connections.remove(&stream.peer_addr()?.port());
+        let Some((from, to)) = endpoints else { return Ok(()) };
         let mut source = BufReader::new(&stream);
         while let Some(message) = HttpMessage::read(&mut source)? {
             let mut exchange = self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
-            let link = self.history().link_faults.get(&(from, to)).copied();
+            let fault = self.history().link_faults.get(&(from, to)).copied();
             if exchange.is_vote_request() {
                 self.delay_vote(from);
             }
-            if let Some(LinkFault::Delay(delay)) = link {
+            if let Some(LinkFault::Delay(delay)) = fault {
                 thread::sleep(delay);
             }
-            let response = match link {
+            let response = match fault {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
                 _ => self.forward(to, &message.without_gzip(), None),
             };
@@ -223,8 +223,8 @@ impl Network {
         let must_wait = || {
             let history = self.history();
             let mut votes = history.peer_calls(since..).filter(|call| call.is_vote_request());
-            let first = votes.clone().next().map_or(0.0, |call| call.at);
-            self.clock.now() < first + SPLIT_VOTE_WINDOW && !votes.any(|call| call.from != Caller::Node(sender))
+            let first_vote_at = votes.clone().next().map_or(0.0, |call| call.at);
+            self.clock.now() < first_vote_at + SPLIT_VOTE_WINDOW && !votes.any(|call| call.from != Caller::Node(sender))
         };
         while must_wait() {
             thread::sleep(Duration::from_millis(1));
@@ -308,8 +308,11 @@ mod tests {
         network.history().ports.insert((NodeId(2), "5000".to_string()), 49152);
         assert_eq!(network.resolve_other_port(NodeId(1), NodeId(2), "5000"), "49152");
         network.shut_down();
-        let remark = network.history().warnings();
-        assert!(remark.starts_with("node_1 calls port 5000 of node_2, which the live page cannot show"), "{remark}");
+        let warnings = network.history().warnings();
+        assert!(
+            warnings.starts_with("node_1 calls port 5000 of node_2, which the live page cannot show"),
+            "{warnings}"
+        );
     }
 
     #[test]

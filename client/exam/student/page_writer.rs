@@ -67,7 +67,7 @@ pub struct PageWriter {
     start_time: Duration,
     lanes: BTreeMap<NodeId, Lane>,
     /// The last text of each kind, and the time of its line.
-    shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
+    last_shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
     strings: Vec<String>,
     lines: Vec<TapeLine>,
 }
@@ -83,8 +83,8 @@ enum RepeatKind {
 }
 
 /// The verdict that the page shows: the broken rules, each from [`PageWriter::violation_json`], and a remark.
-pub fn verdict_json(broken: Vec<Json>, remark: &str) -> Json {
-    members! { lab: true, judged: true, broken: broken, remark: remark }.into()
+pub fn verdict_json(violations: Vec<Json>, remark: &str) -> Json {
+    members! { lab: true, judged: true, broken: violations, remark: remark }.into()
 }
 
 impl PageWriter {
@@ -116,11 +116,11 @@ impl PageWriter {
                 }
                 RunEvent::Started(node) => {
                     self.lanes.remove(&node);
-                    self.shown.retain(|(other, _), _| *other != node);
-                    let (none, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
-                    let held = self.is_held();
-                    let data = members! { kind: "start", lab: true, held: held, size: 3, low: 0, high: 0, faults: true, newDisk: true,
-                    snapshot: none, last: none, needs: needs };
+                    self.last_shown.retain(|(other, _), _| *other != node);
+                    let (no_entry, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
+                    let is_held = self.is_held();
+                    let data = members! { kind: "start", lab: true, held: is_held, size: 3, low: 0, high: 0, faults: true, newDisk: true,
+                    snapshot: no_entry, last: no_entry, needs: needs };
                     self.push(at, node, &format!("{node} starts"), data);
                 }
                 RunEvent::Stopped(node) => {
@@ -134,12 +134,12 @@ impl PageWriter {
                     }
                 }
                 RunEvent::Fault(node, fault) => {
-                    let words = fault.to_string();
-                    let mut data = fault_members(&words);
+                    let fault_text = fault.to_string();
+                    let mut data = fault_members(&fault_text);
                     data.extend(
-                        members! { needs: fault_causes(&words, node, millis_of_day(self.wall_time(at))).to_vec() },
+                        members! { needs: fault_causes(&fault_text, node, millis_of_day(self.wall_time(at))).to_vec() },
                     );
-                    self.push(at, node, &format!("{node} fault: {words}"), data);
+                    self.push(at, node, &format!("{node} fault: {fault_text}"), data);
                 }
             }
         }
@@ -147,16 +147,16 @@ impl PageWriter {
     }
 
     /// A broken rule for the page, with the first and the last line of its proof.
-    pub fn violation_json(&self, Violation { rule, message: what, proof }: &Violation) -> Json {
-        let lines: Vec<_> = proof.iter().filter_map(|line| line.line.as_ref()).collect();
-        let text = |shown: &&LineRef| {
-            let at = self.wall_time(self.clocks.displayed(shown.lane, shown.at));
-            Json::string(format_args!("{} {}", TimeOfDay(at), shown.text))
+    pub fn violation_json(&self, Violation { rule, message, evidence }: &Violation) -> Json {
+        let lines: Vec<_> = evidence.iter().filter_map(|line| line.line.as_ref()).collect();
+        let text = |line_ref: &&LineRef| {
+            let at = self.wall_time(self.clocks.displayed(line_ref.lane, line_ref.at));
+            Json::string(format_args!("{} {}", TimeOfDay(at), line_ref.text))
         };
         let earlier = lines.first().filter(|_| lines.len() > 1).map(text);
         let (property, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let property = property.split(". ").next().unwrap_or_default().trim_end_matches('.');
-        members! { property: property, why: &**what, line: lines.last().map(text), earlier: earlier, question: question.trim() }
+        members! { property: property, why: &**message, line: lines.last().map(text), earlier: earlier, question: question.trim() }
             .into()
     }
 
@@ -181,8 +181,8 @@ impl PageWriter {
 
     /// The client's string in this call, in quotes. Empty: the call has none.
     fn quoted_string(&self, call: &Exchange) -> String {
-        let carried = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
-        carried.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
+        let carried_strings = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
+        carried_strings.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
     }
 
     fn on_call_started(&mut self, call: &Exchange) {
@@ -194,33 +194,37 @@ impl PageWriter {
         if self.is_repeat(from, RepeatKind::Call, &text, at) {
             return;
         }
-        let words = self.quoted_string(call);
-        let kind = match (call.is_vote_request(), words.is_empty()) {
+        let quoted_string = self.quoted_string(call);
+        let kind = match (call.is_vote_request(), quoted_string.is_empty()) {
             (true, _) => "voteSelf",
             (_, true) => "beatSent",
             _ => "passes",
         };
         let lane = self.lane(from);
         if call.is_vote_request() {
-            (lane.role, lane.term) = ("CANDIDATE", lane.term.max(term(call)));
+            (lane.role, lane.term) = ("CANDIDATE", lane.term.max(requested_term(call)));
         } else if call.implies_leadership() && std::mem::replace(&mut lane.role, "LEADER") != "LEADER" {
             self.push(at, from, &format!("{from} leads"), members! { kind: "state", call: "leads" });
         }
-        let first = millis_of_day(self.wall_time(at));
-        let needs = Vec::from_iter((!words.is_empty()).then(|| cause_link(format!("append {words}"), 0, 0)));
-        let data = members! { kind: kind, call: &*call.request_text(), words: &*words, votes: 1,
-        shows: vec![cause_link(&text, first, first + 60_000)], needs: needs };
+        let sent_at_millis = millis_of_day(self.wall_time(at));
+        let needs =
+            Vec::from_iter((!quoted_string.is_empty()).then(|| cause_link(format!("append {quoted_string}"), 0, 0)));
+        let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
+        shows: vec![cause_link(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
         self.push(at, from, &text, data);
     }
 
     fn is_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
         let (window, at) =
             (if kind == RepeatKind::Call { CALL_WINDOW } else { EXCEPTION_WINDOW }, self.clocks.displayed(node, at));
-        let known = self.shown.get(&(node, kind)).is_some_and(|(known, shown)| known == text && at < shown + window);
-        if !known {
-            self.shown.insert((node, kind), (text.to_string(), at));
+        let is_repeat = self
+            .last_shown
+            .get(&(node, kind))
+            .is_some_and(|(last_text, shown_at)| last_text == text && at < shown_at + window);
+        if !is_repeat {
+            self.last_shown.insert((node, kind), (text.to_string(), at));
         }
-        known
+        is_repeat
     }
 
     fn on_call_ended(&mut self, call: &Exchange) {
@@ -233,7 +237,7 @@ impl PageWriter {
             }
             return;
         }
-        let words = self.quoted_string(call);
+        let quoted_string = self.quoted_string(call);
         let (from, to) = (call.caller(), call.to);
         let LineRef { at, text, .. } = call.response_line();
         if exception.is_some() && self.is_repeat(to, RepeatKind::FaultResponse, &text, at) {
@@ -243,11 +247,11 @@ impl PageWriter {
             // There is no answer, and the called node may be dead: the line stands in the caller's column.
             Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
             Some(from) => self.cause_at(&call.request_line(from).text, call.at),
-            None => cause_link(format!("append {words}"), 0, 0),
+            None => cause_link(format!("append {quoted_string}"), 0, 0),
         };
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
-        let kind = match (call.is_vote_request(), call.is_truthy(), words.is_empty() && call.is_accepted()) {
+        let kind = match (call.is_vote_request(), call.is_truthy(), quoted_string.is_empty() && call.is_accepted()) {
             _ if exception.is_some() => "raised",
             (true, true, _) => "granted",
             (true, false, _) => "denied",
@@ -256,11 +260,11 @@ impl PageWriter {
         };
         let lane = self.lane(to);
         if kind == "granted" {
-            (lane.role, lane.term) = (FOLLOWER, lane.term.max(term(call)));
+            (lane.role, lane.term) = (FOLLOWER, lane.term.max(requested_term(call)));
         } else if from.is_some() && call.implies_leadership() && call.is_accepted() {
             lane.role = FOLLOWER;
         }
-        let data = members! { kind: kind, call: &*response, peer: from.map_or(0, |from| from.0), words: &*words,
+        let data = members! { kind: kind, call: &*response, peer: from.map_or(0, |from| from.0), words: &*quoted_string,
         yes: if from.is_some() { call.is_accepted() } else { call.is_truthy() }, needs: vec![cause] };
         self.push(at, to, &text, data);
     }
@@ -286,7 +290,7 @@ impl PageWriter {
 }
 
 /// The term in a vote request, or 0.
-fn term(call: &Exchange) -> u64 {
+fn requested_term(call: &Exchange) -> u64 {
     if let Some(Value::Int(term)) = call.request.params.first() { u64::try_from(*term).unwrap_or_default() } else { 0 }
 }
 
@@ -296,12 +300,13 @@ mod tests {
 
     #[test]
     fn rule_title_is_its_first_sentence() {
-        for (rule, name) in [("At 0.0.0.0. Not at localhost.\n  Why?", "At 0.0.0.0"), ("One vote.\n  Why?", "One vote")]
+        for (rule, title) in
+            [("At 0.0.0.0. Not at localhost.\n  Why?", "At 0.0.0.0"), ("One vote.\n  Why?", "One vote")]
         {
-            let broken = Violation { rule, message: "it votes twice".to_string(), proof: Vec::new() };
-            let shown = PageWriter::new(Duration::ZERO).violation_json(&broken).to_string();
-            assert!(shown.contains(&format!(r#""property":"{name}","#)), "{shown}");
-            assert!(shown.contains(r#""question":"Why?""#), "{shown}");
+            let violation = Violation { rule, message: "it votes twice".to_string(), evidence: Vec::new() };
+            let json = PageWriter::new(Duration::ZERO).violation_json(&violation).to_string();
+            assert!(json.contains(&format!(r#""property":"{title}","#)), "{json}");
+            assert!(json.contains(r#""question":"Why?""#), "{json}");
         }
     }
 }

@@ -116,7 +116,7 @@ impl Processes {
                 let _ = process.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
             }
             history.started_at.insert(*node, now);
-            history.record_disturbance(now, RunEvent::Started(*node));
+            history.record_disruption(now, RunEvent::Started(*node));
         }
         history.split_vote_at = (!candidates.is_empty()).then_some(now);
         Ok(())
@@ -124,7 +124,7 @@ impl Processes {
 
     fn launch(&mut self, node: NodeId) -> Result<(), Failure> {
         let start_error = |error| spawn_error(&format!("python3 for {node}"), &error);
-        let (output, writer) = pipe().map_err(start_error)?;
+        let (pipe_reader, writer) = pipe().map_err(start_error)?;
         // This folder stays, so a node that starts again finds the files that it has written.
         let home = self.temp_dir.path.join(node.to_string()).join("lab");
         let copy = home.join(self.file.file_name().unwrap_or_default());
@@ -154,9 +154,9 @@ impl Processes {
         self.network.history().nodes.insert(node, NodeState::Starting);
         let child = command.spawn().map_err(start_error)?;
         self.running.insert(node, child);
-        let (network, reader) = (self.network.clone(), self.output.clone());
+        let (network, output) = (self.network.clone(), self.output.clone());
         let paths = (copy.display().to_string(), self.file.display().to_string());
-        start_thread("output", move || reader.read(node, output, (&paths.0, &paths.1), &network)).map(drop)
+        start_thread("output", move || output.read(node, pipe_reader, (&paths.0, &paths.1), &network)).map(drop)
     }
 
     pub fn stop(&mut self, node: NodeId) {
@@ -174,9 +174,12 @@ impl Processes {
     /// Pauses the node and all that it has started. The standard library cannot send these signals, so a shell does. It
     /// has its own process group: Ctrl-C does not end it, and it always ends the pause.
     pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
-        let Some(group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
+        let Some(process_group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
         let mut shell = Command::new("sh");
-        shell.arg("-c").arg(format!("kill -STOP -{group} && sleep {}; kill -CONT -{group}", duration.as_secs_f64()));
+        shell.arg("-c").arg(format!(
+            "kill -STOP -{process_group} && sleep {}; kill -CONT -{process_group}",
+            duration.as_secs_f64()
+        ));
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut shell, 0);
         // Its errors are ignored: the node may have ended by itself.

@@ -44,7 +44,7 @@ pub const RULE_REPLICATE: &str = "The leader sends each string to all running fo
 pub const STDLIB_ONLY_HINT: &str = "the lab forbids modules that are not part of Python";
 
 #[derive(Clone, Debug)]
-pub struct ProofLine {
+pub struct EvidenceLine {
     pub at: f64,
     pub text: String,
     /// What to notice in this line.
@@ -58,17 +58,17 @@ pub struct Violation {
     pub rule: &'static str,
     /// What has happened.
     pub message: String,
-    pub proof: Vec<ProofLine>,
+    pub evidence: Vec<EvidenceLine>,
 }
 
 impl Exchange {
-    pub fn proof_line(&self, remark: &'static str) -> ProofLine {
-        ProofLine { at: self.at, text: self.to_string(), remark, line: Some(self.line(self.to)) }
+    pub fn evidence_line(&self, remark: &'static str) -> EvidenceLine {
+        EvidenceLine { at: self.at, text: self.to_string(), remark, line: Some(self.line(self.to)) }
     }
 }
 
 /// The string has only letters, digits and single spaces. A node may change other characters before it sends them.
-fn is_plain(text: &str) -> bool {
+fn is_simple_string(text: &str) -> bool {
     text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
 }
 
@@ -90,45 +90,49 @@ fn parse_vote_request(call: &Exchange) -> Option<(i64, NodeId)> {
 
 impl Violation {
     /// On the page the calls are marked in the column of `node`, which breaks the rule.
-    fn new<'a, P>(node: NodeId, rule: &'static str, message: String, proof: P) -> Option<Violation>
+    fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Option<Violation>
     where
         P: IntoIterator<Item = (&'a Exchange, &'static str)>,
     {
         let line = |(call, remark): (&Exchange, _)| {
             // A call of the client has the time of its answer, which is what the proof is about.
             let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
-            ProofLine { at, line: Some(call.line(node)), ..call.proof_line(remark) }
+            EvidenceLine { at, line: Some(call.line(node)), ..call.evidence_line(remark) }
         };
-        Some(Violation { rule, message, proof: proof.into_iter().map(line).collect() })
+        Some(Violation { rule, message, evidence: evidence.into_iter().map(line).collect() })
     }
 }
 
 impl History {
     /// The calls since the last start of this node. `None` if the first of them were deleted.
     fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &Exchange> + Clone> {
-        let started = *self.started_at.get(&node)?;
-        let is_complete = self.calls.first().is_none_or(|call| call.number == 0 || call.at < started);
-        is_complete.then(|| self.calls.iter().filter(move |call| call.at >= started))
+        let started_at = *self.started_at.get(&node)?;
+        let is_complete = self.calls.first().is_none_or(|call| call.number == 0 || call.at < started_at);
+        is_complete.then(|| self.calls.iter().filter(move |call| call.at >= started_at))
     }
 
     /// The node votes for two candidates in a term. As a candidate it has voted for itself.
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_own = |call: &&Exchange| call.from == Caller::Node(node);
-        let granted = calls.clone().filter(|call| call.to == node && !is_own(call) && call.is_truthy());
+        let is_from_node = |call: &&Exchange| call.from == Caller::Node(node);
+        let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.is_truthy());
         let votes = granted.filter_map(|call| Some((call, parse_vote_request(call)?)));
         let votes: Vec<_> = votes.filter(|(_, (_, candidate))| *candidate != node).collect();
         for (index, (second, (term, candidate))) in votes.iter().enumerate() {
-            let first = votes[..index].iter().find(|(_, (other_term, other))| other_term == term && other != candidate);
+            let first = votes[..index]
+                .iter()
+                .find(|(_, (other_term, other_candidate))| other_term == term && other_candidate != candidate);
             if let Some((first, _)) = first {
-                let between = self.peer_calls(first.at..).take_while(|call| call.at < second.at);
-                let heartbeat = between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
+                let calls_between = self.peer_calls(first.at..).take_while(|call| call.at < second.at);
+                let heartbeat =
+                    calls_between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
                 let rule = if heartbeat.is_some() { RULE_KEEP_VOTE } else { RULE_ONE_VOTE };
-                let proof = [(*first, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
-                let proof = proof.chain([(*second, "the second: must be False")]);
-                return Violation::new(node, rule, format!("{node} votes twice in term {term}"), proof);
+                let evidence = [(*first, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
+                let evidence = evidence.chain([(*second, "the second: must be False")]);
+                return Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence);
             }
-            let requests = calls.clone().filter(|call| is_own(call) && parse_vote_request(call) == Some((*term, node)));
+            let requests =
+                calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
             // Some candidates vote for themselves with a call, which may come after those to the others.
             let has_voted = |call: &Exchange| match call.to == node {
                 true => call.is_truthy() && call.ended_at < Some(second.at),
@@ -137,9 +141,9 @@ impl History {
             if let Some(earlier) = requests.clone().find(|call| call.at < second.at)
                 && requests.clone().all(has_voted)
             {
-                let proof = [(earlier, "as a candidate, it has voted for itself"), (*second, "this must be False")];
+                let evidence = [(earlier, "as a candidate, it has voted for itself"), (*second, "this must be False")];
                 let message = format!("{node} is a candidate in term {term}, but votes for another node");
-                return Violation::new(node, RULE_SELF_VOTE, message, proof);
+                return Violation::new(node, RULE_SELF_VOTE, message, evidence);
             }
         }
         None
@@ -157,19 +161,19 @@ impl History {
         // Before it answers is_leader(), it may ask for votes again.
         let leader_since = if reports_leader(leader_call) { leader_call.ended_at? } else { leader_call.at };
         let requests = calls.filter(is_to_others).filter(|call| call.is_vote_request() && call.at < leader_since);
-        let newest = &requests.clone().last()?.request;
-        let newest_requests: Vec<_> = requests.clone().filter(|call| call.request == *newest).collect();
+        let last_request = &requests.clone().last()?.request;
+        let last_requests: Vec<_> = requests.clone().filter(|call| call.request == *last_request).collect();
         let is_refused = |call: &&Exchange| {
-            let is_no = matches!(call.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))));
-            is_no && call.ended_at < Some(leader_since)
+            let is_refusal = matches!(call.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))));
+            is_refusal && call.ended_at < Some(leader_since)
         };
-        let asked_both = newest_requests.iter().any(|call| call.to != newest_requests[0].to);
-        if !asked_both || !newest_requests.iter().all(is_refused) || requests.clone().any(Exchange::is_truthy) {
+        let asked_both = last_requests.iter().any(|call| call.to != last_requests[0].to);
+        if !asked_both || !last_requests.iter().all(is_refused) || requests.clone().any(Exchange::is_truthy) {
             return None;
         }
         let remark = if leader_call.to == node { "this must be False" } else { "only a leader does this" };
-        let proof = newest_requests.into_iter().map(|call| (call, "refused")).chain([(leader_call, remark)]);
-        Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), proof)
+        let evidence = last_requests.into_iter().map(|call| (call, "refused")).chain([(leader_call, remark)]);
+        Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence)
     }
 
     fn check_exceptions(&self, node: NodeId) -> Option<Violation> {
@@ -183,18 +187,18 @@ impl History {
     pub fn check_silence(&self, now: f64) -> Option<Violation> {
         let since = now - MAX_SILENCE;
         let running = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
-        let is_visible = self.untraceable_warning.is_none() && self.wrong_port_warning.is_none();
-        let is_undisturbed = self.disturbed_at < since && self.failed_lookups.last().is_none_or(|at| *at < since);
-        let is_silent = running > 1 && is_visible && is_undisturbed && self.peer_calls(since..).next().is_none();
+        let is_traceable = self.untraceable_warning.is_none() && self.wrong_port_warning.is_none();
+        let is_undisrupted = self.last_disruption_at < since && self.failed_lookups.last().is_none_or(|at| *at < since);
+        let is_silent = running > 1 && is_traceable && is_undisrupted && self.peer_calls(since..).next().is_none();
         let message = format!("{running} nodes are running, but none has called another for {MAX_SILENCE} s");
-        is_silent.then(|| Violation { rule: RULE_ELECTION_TIMEOUT, message, proof: Vec::new() })
+        is_silent.then(|| Violation { rule: RULE_ELECTION_TIMEOUT, message, evidence: Vec::new() })
     }
 
     /// A custom call in this time, in which the string may be encoded. `None`: there is no custom call, or another call
     /// carries the string as it is.
-    pub fn opaque_call(&self, since: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
-        let custom = self.peer_calls(since.clone()).find(|call| call.is_custom())?;
-        (!self.peer_calls(since).any(|call| call.carries(text))).then_some(custom)
+    pub fn find_opaque_call(&self, since: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
+        let custom_call = self.peer_calls(since.clone()).find(|call| call.is_custom())?;
+        (!self.peer_calls(since).any(|call| call.carries(text))).then_some(custom_call)
     }
 
     /// The calls between two nodes that begin in this time.
@@ -207,26 +211,30 @@ impl History {
     /// The client hears True for its string, and no follower has accepted it.
     pub fn check_unreplicated_ack(&self, client_call: &Exchange) -> Option<Violation> {
         let text = client_call.appended_text().filter(|_| client_call.is_truthy())?;
-        let carriers: Vec<_> = self.peer_calls(client_call.at..).filter(|call| call.carries(text)).collect();
-        if carriers.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
+        let calls_with_string: Vec<_> = self.peer_calls(client_call.at..).filter(|call| call.carries(text)).collect();
+        if calls_with_string.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
             return None;
         }
         let is_stopped =
             |(node, state): (&NodeId, &NodeState)| *node == client_call.to || matches!(state, NodeState::Stopped);
-        let (rule, reason) = match carriers.is_empty() {
+        let (rule, reason) = match calls_with_string.is_empty() {
             true if self.nodes.iter().all(is_stopped) => (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped"),
             true => (RULE_REPLICATE, "no follower accepted the string"),
             false => (RULE_ACK_COMMIT, "no follower accepted the string"),
         };
-        let proof = carriers.into_iter().take(4).map(|call| (call, "")).chain([(client_call, "this must not be True")]);
-        Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), proof)
+        let evidence = calls_with_string
+            .into_iter()
+            .take(4)
+            .map(|call| (call, ""))
+            .chain([(client_call, "this must not be True")]);
+        Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), evidence)
     }
 
     /// The node listens at localhost alone, so other containers could not call it.
     pub fn check_localhost_only(&self, node: NodeId) -> Option<Violation> {
-        let is_hidden = matches!(self.nodes.get(&node), Some(NodeState::LocalhostOnly));
+        let is_localhost_only = matches!(self.nodes.get(&node), Some(NodeState::LocalhostOnly));
         let message = format!("{node} listens only on localhost, so other containers cannot reach it");
-        is_hidden.then(|| Violation { rule: RULE_SERVE_ON_PORT, message, proof: Vec::new() })
+        is_localhost_only.then(|| Violation { rule: RULE_SERVE_ON_PORT, message, evidence: Vec::new() })
     }
 
     /// The broken rules of a run in real time.
@@ -246,37 +254,40 @@ impl History {
     /// The broken rules of a story. It chooses when each message arrives, so no time limit counts.
     pub fn check_story(&self) -> Vec<Violation> {
         let client_calls = self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_STRINGS);
-        let is_visible = |call: &&Exchange| call.appended_text().is_some_and(|text| self.is_traceable(call, text));
-        let missed = |append: &Exchange| {
+        let is_traceable = |call: &&Exchange| call.appended_text().is_some_and(|text| self.is_traceable(call, text));
+        let check_missed_delivery = |append: &Exchange| {
             // Only if all nodes have run since the string came.
-            let others = self.started_at.keys().filter(|node| **node != append.to && self.disturbed_at < append.at);
+            let others =
+                self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
             others.copied().find_map(|node| self.check_delivery(append, node, f64::INFINITY))
         };
-        let strings = client_calls
-            .filter(is_visible)
-            .filter_map(|call| self.check_unreplicated_ack(call).or_else(|| missed(call)));
-        let hidden = self.started_at.keys().filter_map(|node| self.check_localhost_only(*node));
-        hidden.chain(self.check_nodes()).chain(strings).collect()
+        let string_violations = client_calls
+            .filter(is_traceable)
+            .filter_map(|call| self.check_unreplicated_ack(call).or_else(|| check_missed_delivery(call)));
+        let localhost_violations = self.started_at.keys().filter_map(|node| self.check_localhost_only(*node));
+        localhost_violations.chain(self.check_nodes()).chain(string_violations).collect()
     }
 
     /// Whether the calls between the nodes would show this string of the client, if its leader passes it on.
     fn is_traceable(&self, client_call: &Exchange, text: &str) -> bool {
-        is_plain(text) && self.untraceable_warning.is_none() && self.opaque_call(client_call.at.., text).is_none()
+        is_simple_string(text)
+            && self.untraceable_warning.is_none()
+            && self.find_opaque_call(client_call.at.., text).is_none()
     }
 
     /// Judges the newest string of the client, if it came in a quiet time: in the last seconds before it no other
     /// string was under way, and nothing was done to the nodes.
     fn check_newest_string(&self, now: f64) -> Option<Violation> {
-        let mut strings =
+        let mut appends =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
-        let append = strings.next()?;
+        let append = appends.next()?;
         let (text, quiet_since) = (append.appended_text()?, append.at - MAX_HEARTBEAT_INTERVAL);
-        let last_ended = strings.clone().next().map_or(Some(0.0), |last| last.ended_at)?;
-        if last_ended >= quiet_since || self.disturbed_at >= quiet_since || !self.link_faults.is_empty() {
+        let previous_ended_at = appends.clone().next().map_or(Some(0.0), |previous| previous.ended_at)?;
+        if previous_ended_at >= quiet_since || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
             return None;
         }
         // A call that carries it may still be under way, or may belong to an earlier request with the same string.
-        let is_repeated = strings.any(|call| call.carries(text));
+        let is_repeated = appends.any(|call| call.carries(text));
         if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.is_traceable(append, text) {
             return None;
         }
@@ -302,26 +313,29 @@ impl History {
         if calls.clone().any(|call| call.carries(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
             return None;
         }
-        let proof = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
+        let evidence = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
         Violation::new(
             node,
             RULE_REPLICATE,
             format!("the client gets True for \"{text}\", but {node} never receives it"),
-            proof,
+            evidence,
         )
     }
 
     /// Warnings for the page: why the nodes may not work, or cannot be judged.
     pub fn warnings(&self) -> String {
-        let died_this_run =
+        let died_since_start =
             |(node, at): &(&NodeId, &f64)| self.started_at.get(node).is_some_and(|started| started < at);
-        let dead_thread = self.thread_died_at.iter().find(died_this_run);
+        let dead_thread = self.thread_died_at.iter().find(died_since_start);
         let dead_thread = dead_thread.map(|(node, _)| format!("a thread of {node} died from an exception"));
-        let custom = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some());
-        let custom =
-            custom.map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
-        let untraceable =
-            self.untraceable_warning.clone().or(custom).map(|reason| format!("{reason}: some checks are not possible"));
+        let custom_call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some());
+        let custom_call = custom_call
+            .map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
+        let untraceable = self
+            .untraceable_warning
+            .clone()
+            .or(custom_call)
+            .map(|reason| format!("{reason}: some checks are not possible"));
         dead_thread.into_iter().chain(untraceable).chain(self.forbidden_imports()).collect::<Vec<_>>().join("; ")
     }
 

@@ -10,54 +10,49 @@ use crate::exam::student::history::RunEvent;
 /// - `TIME FROM>TO METHOD ARGUMENTS = ANSWER`: a call. It ends after 0.1 s. With `TIME-END` it ends at END.
 /// - `TIME start NODE`
 /// - `TIME pause NODE SECONDS`
-fn violations(story: &str) -> Vec<String> {
+fn violations(script: &str) -> Vec<String> {
     let mut history = History::default();
-    let node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("{word} is no node")));
-    let value = |word: &str| match word {
+    let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("{word} is no node")));
+    let parse_value = |word: &str| match word {
         "True" | "False" => Value::Bool(word == "True"),
         _ => word.parse().map_or_else(|_| Value::Text(word.trim_matches('\'').replace('_', " ")), Value::Int),
     };
     let starts = ["0 start 1", "0 start 2", "0 start 3"];
     let mut now = 0.0;
-    for line in starts.into_iter().chain(story.lines().map(str::trim).filter(|line| !line.is_empty())) {
+    for line in starts.into_iter().chain(script.lines().map(str::trim).filter(|line| !line.is_empty())) {
         let words: Vec<&str> = line.split(' ').collect();
         let (time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
         now = time.parse().unwrap_or_else(|_| panic!("{line}: no time"));
-        let ended = Some(end_time.parse().unwrap_or(now + 0.1));
+        let ended_at = Some(end_time.parse().unwrap_or(now + 0.1));
         if let [_, "start", id] = words[..] {
-            history.started_at.insert(node(id), now);
-            history.nodes.insert(node(id), NodeState::Serving(1));
-            history.record_disturbance(now, RunEvent::Started(node(id)));
+            history.started_at.insert(parse_node(id), now);
+            history.nodes.insert(parse_node(id), NodeState::Serving(1));
+            history.record_disruption(now, RunEvent::Started(parse_node(id)));
             continue;
         }
         if let [_, "pause", id, lasts] = words[..] {
             let lasts = Duration::from_secs(lasts.parse().unwrap());
-            history.record_disturbance(now, RunEvent::Fault(node(id), Fault::Pause { lasts }));
+            history.record_disruption(now, RunEvent::Fault(parse_node(id), Fault::Pause { lasts }));
             continue;
         }
-        let ([from, to], end) = ([0, 1].map(|n| words[1].split('>').nth(n).unwrap_or_default()), words.len() - 2);
-        let call =
-            MethodCall { method: words[2].to_string(), params: words[3..end].iter().map(|word| value(word)).collect() };
+        let ([from, to], equals_index) =
+            ([0, 1].map(|n| words[1].split('>').nth(n).unwrap_or_default()), words.len() - 2);
+        let call = MethodCall {
+            method: words[2].to_string(),
+            params: words[3..equals_index].iter().map(|word| parse_value(word)).collect(),
+        };
         let from = match from {
             "client" => Caller::Client,
             "exam" => Caller::Examiner,
-            _ => Caller::Node(node(from)),
+            _ => Caller::Node(parse_node(from)),
         };
-        let answer = match words[end + 1] {
+        let response = match words[equals_index + 1] {
             "-" => None,
             "Fault" => Some(MethodResponse::Fault("<class 'TypeError'>:why".to_string())),
-            word => Some(MethodResponse::Value(value(word))),
+            word => Some(MethodResponse::Value(parse_value(word))),
         };
         let number = history.calls.len();
-        history.calls.push(Exchange {
-            number,
-            at: now,
-            from,
-            to: node(to),
-            request: call,
-            ended_at: ended,
-            response: answer,
-        });
+        history.calls.push(Exchange { number, at: now, from, to: parse_node(to), request: call, ended_at, response });
     }
     now += 2.0;
     history.check_live(now).into_iter().chain(history.check_silence(now)).map(|violation| violation.message).collect()
@@ -71,7 +66,7 @@ const ELECTION_WON: &str = "7 1>2 request_vote 1 1 = True
 
 #[test]
 fn detects_violations() {
-    for (story, message) in [
+    for (script, message) in [
         ("7 1>2 request_vote 1 1 = True\n7.1 3>2 request_vote 1 3 = True", "node_2 votes twice in term 1"),
         ("8 1>2 heartbeat 1 '' = Fault", "heartbeat() of node_2 raises an exception"),
         ("8 client>3 is_leader = Fault", "is_leader() of node_3 raises an exception"),
@@ -111,14 +106,14 @@ fn detects_violations() {
             "the client gets True for \"SET 5\", but node_3 never receives it",
         ),
     ] {
-        assert_eq!(violations(story), [message], "{story}");
+        assert_eq!(violations(script), [message], "{script}");
     }
 }
 
 #[test]
 fn accepts_correct_runs() {
-    let appended = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
-    for story in [
+    let after_append = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
+    for script in [
         ELECTION_WON.to_string(),
         // Less than 25 s have passed since a node was started or paused. The exception came before node_2 was started
         // again.
@@ -142,25 +137,25 @@ fn accepts_correct_runs() {
         format!(
             "{ELECTION_WON}20 1>2 request_vote 3 1 = False\n20 1>3 request_vote 3 1 = False\n21 1>2 heartbeat '' = True"
         ),
-        appended("14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = False\n16 1>3 heartbeat '' = True"),
+        after_append("14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = False\n16 1>3 heartbeat '' = True"),
         // A node was started a moment before the string, or has heard no heartbeat since.
         format!("{ELECTION_WON}13 start 3\n14 client>1 leader_receive_log 'SET_5' = True"),
-        appended("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
+        after_append("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
         // A node was paused when the string came.
         format!(
             "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True"
         ) + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
         // The leader cuts off blanks.
-        appended("").replace("'SET_5'", "'SET_5_'")
+        after_append("").replace("'SET_5'", "'SET_5_'")
             + "14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True",
         // The string may be encoded in a custom call: here it is "SET 5" in Base64.
-        appended("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
+        after_append("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
         // Followers may have had the same string before.
         format!("{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")
             + "\n9 1>3 heartbeat 'SET_5' = True\n15 client>1 leader_receive_log 'SET_5' = True",
         // The leader answers the client with False.
         format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = False"),
     ] {
-        assert_eq!(violations(&story), [""; 0], "{story}");
+        assert_eq!(violations(&script), [""; 0], "{script}");
     }
 }

@@ -12,13 +12,13 @@ pub struct Stopwatch {
 impl Stopwatch {
     /// Starts the clock, unless it runs already.
     pub fn start(&self) {
-        let epoch = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.started_at.get_or_init(|| (Instant::now(), epoch()));
+        let unix_time = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.started_at.get_or_init(|| (Instant::now(), unix_time()));
     }
 
     /// When it was started, since 1970.
     pub fn started_at(&self) -> Duration {
-        self.started_at.get().map_or(Duration::ZERO, |(_, epoch)| *epoch)
+        self.started_at.get().map_or(Duration::ZERO, |(_, unix_time)| *unix_time)
     }
 
     pub fn now(&self) -> f64 {

@@ -58,16 +58,16 @@ impl Traceback {
     /// Reads the next line that a node prints. `file` is the student's file.
     pub fn read(&mut self, line: &str, file: &Path) -> LineKind {
         let indented = line.strip_prefix("  ").unwrap_or_default().trim_start();
-        let inside = indented.strip_prefix("| ");
-        let is_group = inside
-            .is_some_and(|inside| inside.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
+        let after_margin = indented.strip_prefix("| ");
+        let is_group = after_margin
+            .is_some_and(|text| text.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
         if is_group || indented.ends_with("Exception Group Traceback (most recent call last):") {
             // The group itself is not reported: its exceptions follow.
             (self.in_group, self.in_student_code) = (true, Some(true));
             return LineKind::StudentCode;
         }
-        match inside {
-            Some(inside) if self.in_group => self.read_without_margin(inside, file),
+        match after_margin {
+            Some(after_margin) if self.in_group => self.read_without_margin(after_margin, file),
             None if self.in_group && (indented == "|" || indented.starts_with("+-")) => {
                 // A line with a number begins the next exception. That has no traceback if it was never raised.
                 self.in_student_code = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
@@ -89,11 +89,11 @@ impl Traceback {
                 (self.in_student_code, self.location) = (Some(true), String::new());
             }
             // The traceback of a syntax error has no head, and its place names no function.
-            (None, Some((_, number))) if number.contains(", in ") => return self.read_text(line),
-            (_, Some((path, number))) => {
+            (None, Some((_, position))) if position.contains(", in ") => return self.read_text(line),
+            (_, Some((path, position))) => {
                 let in_student_code = in_student_code(Path::new(path), file);
                 if in_student_code {
-                    self.location = format!(" (line {number})");
+                    self.location = format!(" (line {position})");
                 }
                 self.in_student_code = Some(in_student_code);
             }
@@ -123,9 +123,10 @@ impl Traceback {
 
 /// Whether a place is in the student's file or in a module beside it. Python itself may be installed in that folder.
 fn in_student_code(location: &Path, file: &Path) -> bool {
-    let relative = file.parent().and_then(|folder| location.strip_prefix(folder).ok());
-    let is_python = |part: &str| part.starts_with("python3") || part == "lab_network.py";
-    relative.is_some_and(|relative| !relative.iter().any(|part| is_python(&part.to_string_lossy())))
+    let relative = file.parent().and_then(|dir| location.strip_prefix(dir).ok());
+    let is_library_component = |component: &str| component.starts_with("python3") || component == "lab_network.py";
+    relative
+        .is_some_and(|relative| !relative.iter().any(|component| is_library_component(&component.to_string_lossy())))
 }
 
 /// Whether a line begins with the name of an exception, like `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
@@ -142,16 +143,16 @@ mod tests {
     const FILE: &str = "/home/jane/node.py";
 
     /// The lines of this output that are shown, and the exceptions among them; those that end a thread with a `!`.
-    fn read(output: &str) -> (Vec<&str>, Vec<String>) {
-        let (mut traceback, mut shown, mut exceptions) = (Traceback::default(), Vec::new(), Vec::new());
+    fn parse_output(output: &str) -> (Vec<&str>, Vec<String>) {
+        let (mut traceback, mut shown_lines, mut exceptions) = (Traceback::default(), Vec::new(), Vec::new());
         for line in output.lines() {
             let kind = traceback.read(line, Path::new(FILE));
-            shown.extend((kind != LineKind::LibraryCode).then_some(line));
+            shown_lines.extend((kind != LineKind::LibraryCode).then_some(line));
             if let LineKind::Exception(PrintedException { text, ends_thread }) = kind {
                 exceptions.push(format!("{text}{}", if ends_thread { "!" } else { "" }));
             }
         }
-        (shown, exceptions)
+        (shown_lines, exceptions)
     }
 
     #[test]
@@ -161,7 +162,7 @@ mod tests {
             ("xmlrpc.client.Fault: <Fault 1: \"x\">", "xmlrpc.client.Fault (line 3, in call): <Fault 1: \"x\">"),
             ("main.<locals>.Größe", "main.<locals>.Größe (line 3, in call)"),
         ] {
-            let shown = [
+            let shown_lines = [
                 "Traceback (most recent call last):",
                 "  File \"/home/jane/node.py\", line 45, in beats",
                 "    node.heartbeat('')",
@@ -172,12 +173,12 @@ mod tests {
                 "Leader: 3",
                 "  File: none",
             ];
-            let library =
+            let library_frame =
                 "  File \"/home/jane/.pyenv/python3.11/socket.py\", line 827, in connect\n    x = y()\n     ^^^";
-            let mut output = shown.to_vec();
-            output.insert(1, library);
-            output.insert(7, library);
-            assert_eq!(read(&output.join("\n")), (shown.to_vec(), vec![text.to_string()]));
+            let mut output = shown_lines.to_vec();
+            output.insert(1, library_frame);
+            output.insert(7, library_frame);
+            assert_eq!(parse_output(&output.join("\n")), (shown_lines.to_vec(), vec![text.to_string()]));
         }
     }
 
@@ -205,24 +206,24 @@ follower
   | leader
 follower"
         );
-        assert_eq!(read(&output).1, ["KeyError (line 2, in beat): 'x'!", "ValueError: 3!"]);
+        assert_eq!(parse_output(&output).1, ["KeyError (line 2, in beat): 'x'!", "ValueError: 3!"]);
     }
 
     #[test]
     fn detects_uncaught_exceptions_and_ignores_printed_stacks() {
-        let report =
+        let traceback =
             |error| format!("Traceback (most recent call last):\n  File \"{FILE}\", line 1, in f\n    f()\n{error}\n");
-        let (first, second) = (report("KeyError: 1"), report("Late"));
-        let during = "\nDuring handling of the above exception, another exception occurred:\n\n";
-        let syntax = format!("  File \"{FILE}\", line 2\n    def :\n        ^\nSyntaxError: invalid syntax");
-        let (uncaught, thread) = ("KeyError (line 1, in f): 1!", "Exception in thread Thread-1 (beats):");
-        for (output, found) in [
-            (format!("{thread}\n{first}{during}{second}"), vec![uncaught, "Late (line 1, in f)!"]),
-            (format!("{thread}\n{first}goes on\n{second}"), vec![uncaught, "Late (line 1, in f)"]),
+        let (first, second) = (traceback("KeyError: 1"), traceback("Late"));
+        let chain_separator = "\nDuring handling of the above exception, another exception occurred:\n\n";
+        let syntax_error = format!("  File \"{FILE}\", line 2\n    def :\n        ^\nSyntaxError: invalid syntax");
+        let (uncaught, thread_header) = ("KeyError (line 1, in f): 1!", "Exception in thread Thread-1 (beats):");
+        for (output, expected) in [
+            (format!("{thread_header}\n{first}{chain_separator}{second}"), vec![uncaught, "Late (line 1, in f)!"]),
+            (format!("{thread_header}\n{first}goes on\n{second}"), vec![uncaught, "Late (line 1, in f)"]),
             (format!("  File \"{FILE}\", line 1, in f\n    traceback.print_stack()\nleader"), vec![]),
-            (syntax, vec!["SyntaxError (line 2): invalid syntax"]),
+            (syntax_error, vec!["SyntaxError (line 2): invalid syntax"]),
         ] {
-            assert_eq!(read(&output).1, found, "{output}");
+            assert_eq!(parse_output(&output).1, expected, "{output}");
         }
     }
 }

@@ -5,7 +5,7 @@ use raft_lab::play::{Direction, Manner};
 use raft_lab::types::NodeId;
 
 use super::connections::{DatagramPorts, HeldConnection, HeldMessage, LAB_PORT, MessageKind};
-use super::{Halt, RESPONSE_TICKS, World};
+use super::{RESPONSE_TICKS, StoryError, World};
 use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
@@ -16,9 +16,9 @@ fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {
 
 impl World {
     /// A process looks for another node, or calls it at a port. The answer is for `held/network.py`.
-    pub fn resolve(&mut self, caller: NodeId, process: u32, other: NodeId, port: Option<u16>) -> String {
-        let is_cut = caller != other && self.cuts.contains(&(caller, other));
-        let state = match self.history.nodes.get(&other).filter(|_| !is_cut) {
+    pub fn resolve(&mut self, caller: NodeId, pid: u32, target: NodeId, port: Option<u16>) -> String {
+        let is_cut = caller != target && self.cuts.contains(&(caller, target));
+        let state = match self.history.nodes.get(&target).filter(|_| !is_cut) {
             None | Some(NodeState::Stopped) => {
                 self.history.failed_lookups.push(self.counters.last_event_at);
                 return "gone".to_string();
@@ -27,82 +27,96 @@ impl World {
         };
         let Some(port) = port else { return "there".to_string() };
         let is_open = match state {
-            NodeState::Simulated(_) => port == LAB_PORT,
-            NodeState::LocalhostOnly if port == LAB_PORT && caller != other => false,
-            _ => self.nodes[&other].ports.contains_key(&(port, false)),
+            NodeState::Stub(_) => port == LAB_PORT,
+            NodeState::LocalhostOnly if port == LAB_PORT && caller != target => false,
+            _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
         if is_open {
-            return format!("there {}", 2 * self.connect(Caller::Node(caller), process, other, port));
+            return format!("there {}", 2 * self.connect(Caller::Node(caller), pid, target, port));
         }
         if port != LAB_PORT {
             // If the caller serves this port itself, so would the node for which the story answers.
-            let is_served =
-                matches!(state, NodeState::Simulated(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
-            let warning =
-                if is_served { &mut self.history.untraceable_warning } else { &mut self.history.wrong_port_warning };
+            let is_served_by_stub =
+                matches!(state, NodeState::Stub(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
+            let warning = if is_served_by_stub {
+                &mut self.history.untraceable_warning
+            } else {
+                &mut self.history.wrong_port_warning
+            };
             warning.get_or_insert_with(|| format!("{caller} calls port {port}; the lab requires {LAB_PORT}"));
         }
         "refused".to_string()
     }
 
-    fn connect(&mut self, from: Caller, caller: u32, to: NodeId, port: u16) -> u64 {
+    fn connect(&mut self, from: Caller, caller_pid: u32, to: NodeId, port: u16) -> u64 {
         self.counters.last_id += 1;
-        self.connections.insert(self.counters.last_id, HeldConnection::new(from, caller, to, port));
+        self.connections.insert(self.counters.last_id, HeldConnection::new(from, caller_pid, to, port));
         self.counters.last_id
     }
 
     /// Gives the connection to the process that serves its port, unless it has it already. Returns that process.
-    pub fn accept(&mut self, number: u64) -> Option<u32> {
-        let connection = self.connections.get_mut(&number).filter(|connection| !connection.responses.is_closed)?;
-        let HeldConnection { from, to, port, callee_pid: called, .. } = *connection;
-        if called != 0 {
-            return Some(called);
+    pub fn accept(&mut self, connection_id: u64) -> Option<u32> {
+        let connection =
+            self.connections.get_mut(&connection_id).filter(|connection| !connection.responses.is_closed)?;
+        let HeldConnection { from, to, port, callee_pid, .. } = *connection;
+        if callee_pid != 0 {
+            return Some(callee_pid);
         }
-        let process = *self.nodes.get(&to)?.ports.get(&(port, false))?;
-        connection.callee_pid = process;
+        let pid = *self.nodes.get(&to)?.ports.get(&(port, false))?;
+        connection.callee_pid = pid;
         let from = if let Caller::Node(from) = from { from.0 } else { 0 };
-        self.enqueue(to, process, &format!("come {} {from} {port}", 2 * number + 1), b"");
-        Some(process)
+        self.enqueue(to, pid, &format!("come {} {from} {port}", 2 * connection_id + 1), b"");
+        Some(pid)
     }
 
     /// Takes the bytes that one end of a connection has sent. Empty: that end has closed it.
-    pub fn on_data(&mut self, number: u64, from_callee: bool, at: f64, data: &[u8]) -> Result<(), Halt> {
+    pub fn on_data(&mut self, connection_id: u64, from_callee: bool, at: f64, data: &[u8]) -> Result<(), StoryError> {
         self.charge_bytes(data.len())?;
-        let Some(connection) = self.connections.get_mut(&number) else { return Ok(()) };
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         let stream = connection.stream(from_callee);
         stream.bytes.extend_from_slice(data);
         stream.is_closed |= data.is_empty();
-        while let Some(msg) = self.connections.get_mut(&number).and_then(|conn| conn.stream(from_callee).next_message())
+        while let Some(message) = self
+            .connections
+            .get_mut(&connection_id)
+            .and_then(|connection| connection.stream(from_callee).next_message())
         {
             match from_callee {
-                true => self.on_response(number, at, msg)?,
-                false => self.on_request(number, at, msg)?,
+                true => self.on_response(connection_id, at, message)?,
+                false => self.on_request(connection_id, at, message)?,
             }
         }
         if data.is_empty() {
-            self.on_close(number, from_callee);
+            self.on_close(connection_id, from_callee);
         }
         Ok(())
     }
 
-    fn on_request(&mut self, number: u64, at: f64, message: HttpMessage) -> Result<(), Halt> {
-        let Some(&HeldConnection { from: Caller::Node(from), to, .. }) = self.connections.get(&number) else {
+    fn on_request(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
+        let Some(&HeldConnection { from: Caller::Node(from), to, .. }) = self.connections.get(&connection_id) else {
             return Ok(());
         };
         let call = self.record_call(Caller::Node(from), to, message.to_method_call(), Some((from, at)));
-        self.send(HeldMessage::new(from, to, MessageKind::Call, call, number, message.without_gzip()))
+        self.send(HeldMessage::new(from, to, MessageKind::Call, call, connection_id, message.without_gzip()))
     }
 
-    fn on_response(&mut self, number: u64, at: f64, message: HttpMessage) -> Result<(), Halt> {
-        let Some(connection) = self.connections.get_mut(&number) else { return Ok(()) };
+    fn on_response(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         let (from, to) = (connection.from, connection.to);
         let Some(call) = connection.pending_calls.pop_front() else {
             let (Caller::Node(caller), false) = (from, connection.requests.is_closed) else { return Ok(()) };
             let call = self.record_call(Caller::Node(to), caller, raw_call("send", &message.bytes), Some((to, at)));
-            return self.send(HeldMessage::new(to, caller, MessageKind::Unsolicited, call, number, message.bytes));
+            return self.send(HeldMessage::new(
+                to,
+                caller,
+                MessageKind::Unsolicited,
+                call,
+                connection_id,
+                message.bytes,
+            ));
         };
-        let text = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
-        let response = MethodResponse::read(&message.body).unwrap_or_else(|_| text());
+        let raw_response = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
+        let response = MethodResponse::read(&message.body).unwrap_or_else(|_| raw_response());
         let caller_closed = connection.requests.is_closed;
         self.record_response(call, Some(response), Some((to, at)));
         let Caller::Node(from) = from else { return Ok(()) };
@@ -110,47 +124,50 @@ impl World {
             return Ok(());
         }
         let kind = MessageKind::Response { keep_alive: message.keep_alive };
-        self.send(HeldMessage::new(to, from, kind, call, number, message.bytes))
+        self.send(HeldMessage::new(to, from, kind, call, connection_id, message.bytes))
     }
 
     /// One end is closed. The other one learns it when no message is under way on the connection.
-    fn on_close(&mut self, number: u64, by_callee: bool) {
-        let in_flight = self.in_flight.iter().filter(|message| message.connection == number);
-        let is_quiet = in_flight.clone().next().is_none();
-        let Some(connection) = self.connections.get_mut(&number) else { return };
+    fn on_close(&mut self, connection_id: u64, by_callee: bool) {
+        let in_flight = self.in_flight.iter().filter(|message| message.connection == connection_id);
+        let is_drained = in_flight.clone().next().is_none();
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return };
         if by_callee {
-            let open: Vec<usize> = connection.pending_calls.drain(..).collect();
-            open.into_iter().for_each(|call| self.record_response(call, None, None));
+            let open_calls: Vec<usize> = connection.pending_calls.drain(..).collect();
+            open_calls.into_iter().for_each(|call| self.record_response(call, None, None));
         } else {
             // The caller no longer waits for its answers.
             let calls = in_flight.filter(|message| message.kind == MessageKind::Call).map(|message| message.call);
-            let open: Vec<usize> = connection.pending_calls.iter().copied().chain(calls).collect();
+            let open_calls: Vec<usize> = connection.pending_calls.iter().copied().chain(calls).collect();
             let at = self.next_event_time(None);
-            self.history.events.extend(open.into_iter().map(|call| (at, RunEvent::ResponseLost(call))));
+            self.history.events.extend(open_calls.into_iter().map(|call| (at, RunEvent::ResponseLost(call))));
         }
-        self.notify_closed(number, !by_callee || is_quiet, by_callee || is_quiet);
-        if is_quiet {
-            self.connections.retain(|id, conn| *id != number || !conn.requests.is_closed || !conn.responses.is_closed);
+        self.notify_closed(connection_id, !by_callee || is_drained, by_callee || is_drained);
+        if is_drained {
+            self.connections.retain(|id, connection| {
+                *id != connection_id || !connection.requests.is_closed || !connection.responses.is_closed
+            });
         }
     }
 
     /// Whether a message to this node is under way on the connection.
-    fn has_in_flight(&self, number: u64, to: NodeId) -> bool {
-        self.in_flight.iter().any(|message| message.connection == number && message.to == to)
+    fn has_in_flight(&self, connection_id: u64, to: NodeId) -> bool {
+        self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
     }
 
     /// Tells the caller, the called node, or both that the connection is closed.
-    fn notify_closed(&mut self, number: u64, at_caller: bool, at_callee: bool) {
-        let Some(&HeldConnection { from, to, caller_pid, callee_pid, .. }) = self.connections.get(&number) else {
+    fn notify_closed(&mut self, connection_id: u64, at_caller: bool, at_callee: bool) {
+        let Some(&HeldConnection { from, to, caller_pid, callee_pid, .. }) = self.connections.get(&connection_id)
+        else {
             return;
         };
         if let Caller::Node(from) = from
             && at_caller
         {
-            self.enqueue(from, caller_pid, &format!("close {}", 2 * number), b"");
+            self.enqueue(from, caller_pid, &format!("close {}", 2 * connection_id), b"");
         }
         if at_callee {
-            self.enqueue(to, callee_pid, &format!("close {}", 2 * number + 1), b"");
+            self.enqueue(to, callee_pid, &format!("close {}", 2 * connection_id + 1), b"");
         }
     }
 
@@ -179,11 +196,11 @@ impl World {
         self.history.events.push((at, RunEvent::CallEnded(call)));
     }
 
-    fn send(&mut self, mut message: HeldMessage) -> Result<(), Halt> {
+    fn send(&mut self, mut message: HeldMessage) -> Result<(), StoryError> {
         self.counters.last_id += 1;
         (message.id, message.arrival_round) = (self.counters.last_id, self.counters.rounds + 1);
         if message.from != message.to && self.cuts.contains(&(message.from, message.to)) {
-            self.lose(message);
+            self.drop_message(message);
             return Ok(());
         }
         self.in_flight.push(message);
@@ -191,21 +208,21 @@ impl World {
     }
 
     /// Gives the message to its receiver, which acts on it when it next runs.
-    pub fn deliver(&mut self, message: HeldMessage) -> Result<(), Halt> {
+    pub fn deliver(&mut self, message: HeldMessage) -> Result<(), StoryError> {
         let HeldMessage { to, call, .. } = message;
         let length = message.bytes.len();
         match message.kind {
             MessageKind::Datagram(DatagramPorts { from, to: port }) => {
-                let (now, process) = (self.node(to).now, self.node(to).ports.get(&(port, true)).copied());
-                self.record_response(call, process.map(|_| MethodResponse::Value(Value::Bool(true))), Some((to, now)));
-                if let Some(process) = process {
-                    let words = format!("datagram {port} {} {from} {length}", message.from.0);
-                    self.enqueue(to, process, &words, &message.bytes);
+                let (now, pid) = (self.node(to).now, self.node(to).ports.get(&(port, true)).copied());
+                self.record_response(call, pid.map(|_| MethodResponse::Value(Value::Bool(true))), Some((to, now)));
+                if let Some(pid) = pid {
+                    let header = format!("datagram {port} {} {from} {length}", message.from.0);
+                    self.enqueue(to, pid, &header, &message.bytes);
                 }
                 Ok(())
             }
-            MessageKind::Response { keep_alive: goes_on } => {
-                self.deliver_to_caller(&message, goes_on);
+            MessageKind::Response { keep_alive } => {
+                self.deliver_to_caller(&message, keep_alive);
                 Ok(())
             }
             MessageKind::Unsolicited => {
@@ -219,38 +236,38 @@ impl World {
     }
 
     fn deliver_to_caller(&mut self, message: &HeldMessage, keep_alive: bool) {
-        let HeldMessage { connection: number, to, .. } = *message;
-        let Some(connection) = self.connections.get(&number) else { return };
-        let (caller, is_closed) = (connection.caller_pid, connection.responses.is_closed);
-        self.enqueue(to, caller, &format!("hear {} {}", 2 * number, message.bytes.len()), &message.bytes);
-        self.notify_closed(number, !keep_alive || (is_closed && !self.has_in_flight(number, to)), false);
+        let HeldMessage { connection: connection_id, to, .. } = *message;
+        let Some(connection) = self.connections.get(&connection_id) else { return };
+        let (caller_pid, is_closed) = (connection.caller_pid, connection.responses.is_closed);
+        self.enqueue(to, caller_pid, &format!("hear {} {}", 2 * connection_id, message.bytes.len()), &message.bytes);
+        self.notify_closed(connection_id, !keep_alive || (is_closed && !self.has_in_flight(connection_id, to)), false);
     }
 
-    fn deliver_call(&mut self, message: HeldMessage) -> Result<(), Halt> {
-        let HeldMessage { connection: number, to, call, .. } = message;
-        if let Some(NodeState::Simulated(manner)) = self.history.nodes.get(&to).copied() {
-            return self.simulate_response(&message, manner);
+    fn deliver_call(&mut self, message: HeldMessage) -> Result<(), StoryError> {
+        let HeldMessage { connection: connection_id, to, call, .. } = message;
+        if let Some(NodeState::Stub(behaviour)) = self.history.nodes.get(&to).copied() {
+            return self.send_stub_response(&message, behaviour);
         }
-        let process = self.accept(number);
-        let Some(connection) = self.connections.get_mut(&number) else { return Ok(()) };
-        let Some(process) = process else {
+        let pid = self.accept(connection_id);
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
+        let Some(pid) = pid else {
             self.record_response(call, None, None);
-            self.notify_closed(number, true, false);
+            self.notify_closed(connection_id, true, false);
             return Ok(());
         };
         connection.pending_calls.push_back(call);
-        let caller_closed = connection.requests.is_closed && !self.has_in_flight(number, to);
-        self.enqueue(to, process, &format!("hear {} {}", 2 * number + 1, message.bytes.len()), &message.bytes);
-        self.notify_closed(number, false, caller_closed);
+        let caller_closed = connection.requests.is_closed && !self.has_in_flight(connection_id, to);
+        self.enqueue(to, pid, &format!("hear {} {}", 2 * connection_id + 1, message.bytes.len()), &message.bytes);
+        self.notify_closed(connection_id, false, caller_closed);
         Ok(())
     }
 
-    fn simulate_response(&mut self, message: &HeldMessage, manner: Manner) -> Result<(), Halt> {
+    fn send_stub_response(&mut self, message: &HeldMessage, behaviour: Manner) -> Result<(), StoryError> {
         let Some(exchange) = self.history.call_mut(message.call) else { return Ok(()) };
         let value = match exchange.request.method.as_str() {
-            "request_vote" => manner != Manner::Refuses,
+            "request_vote" => behaviour != Manner::Refuses,
             "is_leader" => false,
-            _ => manner != Manner::Full || !exchange.any_text(&|text| !text.is_empty()),
+            _ => behaviour != Manner::Full || !exchange.any_text(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
         let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());
@@ -261,7 +278,7 @@ impl World {
     }
 
     /// Loses the message. The caller gets a timeout at once.
-    pub fn lose(&mut self, message: HeldMessage) {
+    pub fn drop_message(&mut self, message: HeldMessage) {
         let at = self.next_event_time(None);
         match message.kind {
             // The called node does not know that its answer is lost.
@@ -270,72 +287,88 @@ impl World {
         }
         self.notify_closed(message.connection, false, true);
         let connection = self.connections.remove(&message.connection);
-        if let Some(HeldConnection { from: Caller::Node(from), caller_pid: caller, .. }) = connection {
-            self.enqueue(from, caller, &format!("lose {}", 2 * message.connection), b"");
+        if let Some(HeldConnection { from: Caller::Node(from), caller_pid, .. }) = connection {
+            self.enqueue(from, caller_pid, &format!("lose {}", 2 * message.connection), b"");
         }
     }
 
     /// Closes the connections of processes that have ended.
-    pub fn break_connections(&mut self, processes: &[u32]) {
-        for number in self.connections.keys().copied().collect::<Vec<_>>() {
-            let Some(connection) = self.connections.get_mut(&number) else { continue };
-            if processes.contains(&connection.caller_pid) {
+    pub fn close_connections_of(&mut self, pids: &[u32]) {
+        for connection_id in self.connections.keys().copied().collect::<Vec<_>>() {
+            let Some(connection) = self.connections.get_mut(&connection_id) else { continue };
+            if pids.contains(&connection.caller_pid) {
                 // Messages that the ended process has sent may still arrive.
                 (connection.caller_pid, connection.requests.is_closed) = (0, true);
-                self.notify_closed(number, false, true);
-            } else if processes.contains(&connection.callee_pid) {
+                self.notify_closed(connection_id, false, true);
+            } else if pids.contains(&connection.callee_pid) {
                 (connection.callee_pid, connection.responses.is_closed) = (0, true);
-                self.on_close(number, true);
+                self.on_close(connection_id, true);
             }
         }
     }
 
     /// Whether the node has a call to answer, other than is_leader().
     pub fn has_unanswered_call(&self, node: NodeId) -> bool {
-        let mut open = self.connections.values().filter(|conn| conn.to == node).flat_map(|conn| &conn.pending_calls);
-        open.any(|call| self.history.calls[*call].request.method != "is_leader")
+        let mut open_calls = self
+            .connections
+            .values()
+            .filter(|connection| connection.to == node)
+            .flat_map(|connection| &connection.pending_calls);
+        open_calls.any(|call| self.history.calls[*call].request.method != "is_leader")
     }
 
     /// The node whose answer this one waits for.
     pub fn awaited_node(&self, node: NodeId) -> Option<NodeId> {
-        let is_waiting = |(number, conn): &(&u64, &HeldConnection)| {
-            let is_open = !conn.pending_calls.is_empty() || self.in_flight.iter().any(|msg| msg.connection == **number);
-            conn.from == Caller::Node(node) && !conn.requests.is_closed && is_open
+        let is_waiting = |(connection_id, connection): &(&u64, &HeldConnection)| {
+            let is_open = !connection.pending_calls.is_empty()
+                || self.in_flight.iter().any(|message| message.connection == **connection_id);
+            connection.from == Caller::Node(node) && !connection.requests.is_closed && is_open
         };
         // A datagram may be a request, or the answer to one.
-        let mut datagrams = self.in_flight.iter().filter(|msg| matches!(msg.kind, MessageKind::Datagram(_)));
-        let other = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
-        self.connections.iter().find(is_waiting).map(|(_, conn)| conn.to).or_else(|| datagrams.find_map(other))
+        let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
+        let peer_of = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
+        self.connections
+            .iter()
+            .find(is_waiting)
+            .map(|(_, connection)| connection.to)
+            .or_else(|| datagrams.find_map(peer_of))
     }
 
     /// The first message under way that is no vote request, as a story names it: `1->3.2`.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
-        let is_request = |msg: &HeldMessage| msg.kind == MessageKind::Call && calls[msg.call].is_vote_request();
-        let index = self.in_flight.iter().position(|msg| !is_request(msg))?;
+        let is_request =
+            |message: &HeldMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
+        let index = self.in_flight.iter().position(|message| !is_request(message))?;
         let HeldMessage { from, to, .. } = self.in_flight[index];
-        let on_same_link = self.in_flight[..=index].iter().filter(|msg| (msg.from, msg.to) == (from, to));
+        let on_same_link = self.in_flight[..=index].iter().filter(|message| (message.from, message.to) == (from, to));
         Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
     }
 
     /// Cuts these links, and loses the messages that are under way there.
     pub fn cut(&mut self, links: &[Direction]) {
         for (id, fault) in self.cuts.cut(links) {
-            self.record_disturbance(id, RunEvent::Fault(id, fault));
+            self.record_disruption(id, RunEvent::Fault(id, fault));
         }
         let is_cut = |message: &mut HeldMessage| links.contains(&(message.from, message.to));
-        let lost: Vec<HeldMessage> = self.in_flight.extract_if(.., is_cut).collect();
-        lost.into_iter().for_each(|message| self.lose(message));
+        let dropped: Vec<HeldMessage> = self.in_flight.extract_if(.., is_cut).collect();
+        dropped.into_iter().for_each(|message| self.drop_message(message));
     }
 
     /// Ends the cuts of these links.
     pub fn heal(&mut self, links: &[Direction]) {
         for (id, fault) in self.cuts.heal(links) {
-            self.record_disturbance(id, RunEvent::Fault(id, fault));
+            self.record_disruption(id, RunEvent::Fault(id, fault));
         }
     }
 
-    pub fn send_datagram(&mut self, from: NodeId, to: NodeId, ports: DatagramPorts, data: Vec<u8>) -> Result<(), Halt> {
+    pub fn send_datagram(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        ports: DatagramPorts,
+        data: Vec<u8>,
+    ) -> Result<(), StoryError> {
         self.charge_bytes(data.len())?;
         let now = self.node(from).now;
         let call = self.record_call(Caller::Node(from), to, raw_call("datagram", &data), Some((from, now)));
@@ -343,7 +376,13 @@ impl World {
     }
 
     /// Calls a node as the client or the examiner. The call arrives at once.
-    pub fn call_node(&mut self, caller: Caller, to: NodeId, method: &str, params: Vec<Value>) -> Result<(), Halt> {
+    pub fn call_node(
+        &mut self,
+        caller: Caller,
+        to: NodeId,
+        method: &str,
+        params: Vec<Value>,
+    ) -> Result<(), StoryError> {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
         let now = self.node(to).now;

@@ -7,7 +7,7 @@ use raft_lab::text::{Strings, quote, unquote};
 use raft_lab::types::NodeId;
 use raft_lab::types::field::named_node;
 
-use super::{Halt, World};
+use super::{StoryError, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallClaim {
@@ -74,15 +74,15 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
         let error = || "expected a string in quotation marks: has \"SET 5\"".to_string();
         return string.map(|string| Pattern::Has(string.into_owned())).ok_or_else(error);
     }
-    let inside = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
-    if let Some(inside) = inside {
-        return Ok(Pattern::Text(inside.replace("\\\"", "\"")));
+    let quoted_text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
+    if let Some(quoted_text) = quoted_text {
+        return Ok(Pattern::Text(quoted_text.replace("\\\"", "\"")));
     }
     let (name, rest) = text.split_once('(').unwrap_or((text, ""));
     let is_name = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_.".contains(c));
-    let answer = rest.rsplit_once(')').map(|(_, answer)| answer.trim());
-    match (answer, text.split_whitespace().next()) {
-        (Some(answer), _) if is_name && (answer.is_empty() || answer.starts_with('=')) => {
+    let reply = rest.rsplit_once(')').map(|(_, reply)| reply.trim());
+    match (reply, text.split_whitespace().next()) {
+        (Some(reply), _) if is_name && (reply.is_empty() || reply.starts_with('=')) => {
             Ok(Pattern::Call(normalize_call(text)))
         }
         (_, Some(word)) => Err(format!("{word} is not allowed in a claim about Python nodes: {SYNTAX_HINT}")),
@@ -92,9 +92,9 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
 
 /// `append "SET 5" ok`
 fn parse_append(text: &str) -> Result<Pattern, String> {
-    let (request, answer) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
-    match (request.strip_prefix("append "), answer) {
-        (Some(string), "ok" | "unknown") => Ok(Pattern::Append(string.trim().to_string(), answer == "ok")),
+    let (request, reply) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
+    match (request.strip_prefix("append "), reply) {
+        (Some(string), "ok" | "unknown") => Ok(Pattern::Append(string.trim().to_string(), reply == "ok")),
         _ => Err("with Python nodes a client gets ok or unknown: see client: append \"SET 5\" ok".to_string()),
     }
 }
@@ -125,8 +125,8 @@ impl Pattern {
             Pattern::Leader(_) | Pattern::Has(_) => false,
             Pattern::Leads => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
             Pattern::Append(string, is_ok) => {
-                let answer = line.strip_prefix(&format!("append {string}: "));
-                answer.is_some_and(|answer| answer != "asked" && (answer == "ok") == *is_ok)
+                let reply = line.strip_prefix(&format!("append {string}: "));
+                reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *is_ok)
             }
         }
     }
@@ -143,7 +143,7 @@ impl Pattern {
 
 impl CallClaim {
     /// Judges a claim with `has` by asking the nodes. `None`: this is another claim.
-    pub fn check_memory(&self, world: &mut World) -> Result<Option<Finding>, Halt> {
+    pub fn check_memory(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
         let Pattern::Has(string) = &self.pattern else { return Ok(None) };
         for node in self.sources.iter().flatten() {
             if !world.has_string(*node, string)? {
@@ -161,35 +161,35 @@ impl CallClaim {
     pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
         if let Pattern::Leader(node) = self.pattern {
             return match leaders {
-                [one] if node.is_none_or(|node| node == *one) => Finding::Holds(Vec::new()),
+                [leader] if node.is_none_or(|node| node == *leader) => Finding::Holds(Vec::new()),
                 [] => Finding::Broken(Vec::new(), "now no node leads".to_string()),
-                [one] => Finding::Broken(Vec::new(), format!("now {one} leads")),
+                [leader] => Finding::Broken(Vec::new(), format!("now {leader} leads")),
                 all => Finding::Broken(Vec::new(), format!("now {} nodes lead", all.len())),
             };
         }
-        let mut missing = match &self.sources {
+        let mut unmatched_sources = match &self.sources {
             Some(nodes) => nodes.iter().copied().map(Some).collect(),
             None => vec![None],
         };
         let is_client = matches!(self.pattern, Pattern::Append(..));
-        let (mut found, mut nearest) = (Vec::new(), None);
+        let (mut matching_lines, mut nearest) = (Vec::new(), None);
         for (index, line) in lines.enumerate() {
             let Some((node, text)) = split_line(line).filter(|(node, _)| node.is_none() == is_client) else { continue };
-            let sources = node.filter(|_| self.sources.is_some());
-            let Some(at) = missing.iter().position(|one| *one == sources) else { continue };
+            let source = node.filter(|_| self.sources.is_some());
+            let Some(position) = unmatched_sources.iter().position(|unmatched| *unmatched == source) else { continue };
             match self.pattern.matches(text) {
                 true if self.never => return Finding::Came(index),
                 true => {
-                    missing.remove(at);
-                    found.push(index);
+                    unmatched_sources.remove(position);
+                    matching_lines.push(index);
                 }
                 false if self.pattern.is_near_match(text) => nearest = Some(index),
                 false => {}
             }
         }
-        match missing.first().filter(|_| !self.never) {
-            Some(sources) => Finding::Missing { by: *sources, nearest },
-            None => Finding::Holds(found),
+        match unmatched_sources.first().filter(|_| !self.never) {
+            Some(source) => Finding::Missing { by: *source, nearest },
+            None => Finding::Holds(matching_lines),
         }
     }
 }
@@ -198,7 +198,7 @@ impl CallClaim {
 mod tests {
     use super::*;
 
-    const RUN: [&str; 7] = [
+    const RUN_LINES: [&str; 7] = [
         "00:00:00.000 story lab 3",
         "00:00:07.100 node_1 request_vote(1, 1)",
         "00:00:00.200 node_2 request_vote(1, 1) = True",
@@ -208,7 +208,7 @@ mod tests {
         "00:00:07.500 node_1 is_leader() = True",
     ];
 
-    fn claim(never: bool, text: &str) -> Result<CallClaim, String> {
+    fn parse_claim(never: bool, text: &str) -> Result<CallClaim, String> {
         CallClaim::read(never, text, Members(3), None)
     }
 
@@ -224,8 +224,8 @@ mod tests {
             ("\"heard: \\\"SET 5\\\"\"", vec![5]),
             ("1: leads", vec![6]),
         ] {
-            let claim = claim(false, text).unwrap();
-            assert_eq!(claim.check(RUN.into_iter(), &[]), Finding::Holds(lines), "{text}");
+            let claim = parse_claim(false, text).unwrap();
+            assert_eq!(claim.check(RUN_LINES.into_iter(), &[]), Finding::Holds(lines), "{text}");
         }
         let missing = |by, nearest| Finding::Missing { by, nearest };
         for (text, finding) in [
@@ -233,20 +233,29 @@ mod tests {
             ("*: \"SET 5\"", missing(Some(NodeId(2)), None)),
             ("client: append \"SET 5\" unknown", missing(None, Some(4))),
         ] {
-            assert_eq!(claim(false, text).unwrap().check(RUN.into_iter(), &[]), finding, "{text}");
+            assert_eq!(parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &[]), finding, "{text}");
         }
-        let now = |text, leaders: &[u64]| {
+        let failure_reason = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
-            claim(false, text).unwrap().check(RUN.into_iter(), &leaders).why(|line| RUN[line])
+            parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &leaders).why(|line| RUN_LINES[line])
         };
-        assert_eq!((now("leader", &[2]), now("leader 2", &[2])), (None, None));
-        assert_eq!(now("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
-        assert_eq!(now("leader", &[]).as_deref(), Some("now no node leads"));
-        assert_eq!(now("leader 2", &[1, 2]).as_deref(), Some("now 2 nodes lead"));
-        assert_eq!(claim(true, "3: \"SET 5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Came(5));
-        assert_eq!(claim(true, "\"rint\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(claim(true, "\"SET5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(claim(true, "2: \"SET 5\"").unwrap().check(RUN.into_iter(), &[]), Finding::Holds(Vec::new()));
+        assert_eq!((failure_reason("leader", &[2]), failure_reason("leader 2", &[2])), (None, None));
+        assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
+        assert_eq!(failure_reason("leader", &[]).as_deref(), Some("now no node leads"));
+        assert_eq!(failure_reason("leader 2", &[1, 2]).as_deref(), Some("now 2 nodes lead"));
+        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check(RUN_LINES.into_iter(), &[]), Finding::Came(5));
+        assert_eq!(
+            parse_claim(true, "\"rint\"").unwrap().check(RUN_LINES.into_iter(), &[]),
+            Finding::Holds(Vec::new())
+        );
+        assert_eq!(
+            parse_claim(true, "\"SET5\"").unwrap().check(RUN_LINES.into_iter(), &[]),
+            Finding::Holds(Vec::new())
+        );
+        assert_eq!(
+            parse_claim(true, "2: \"SET 5\"").unwrap().check(RUN_LINES.into_iter(), &[]),
+            Finding::Holds(Vec::new())
+        );
     }
 
     #[test]
@@ -262,7 +271,7 @@ mod tests {
             ("1: has SET 5", "expected a string in quotation marks"),
             ("leader 4", "expected a node, 1 to 3"),
         ] {
-            let error = claim(false, text).unwrap_err();
+            let error = parse_claim(false, text).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");
         }
     }

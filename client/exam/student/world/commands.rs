@@ -7,23 +7,23 @@ use raft_lab::types::{Command, NodeId};
 use super::claims::CallClaim;
 use super::connections::HeldMessage;
 use super::limits::MAX_STEPS_PER_INSTANT;
-use super::{Halt, RESPONSE_TICKS, World, abort_run};
+use super::{RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
 /// How long `timer` lets a node's own time pass at most, in seconds.
 const MAX_TIMER_SECONDS: f64 = 60.0;
 
-fn invalid<T>(reason: impl Into<String>) -> Result<T, Halt> {
-    Err(Halt::InvalidLine(reason.into()))
+fn invalid<T>(reason: impl Into<String>) -> Result<T, StoryError> {
+    Err(StoryError::InvalidLine(reason.into()))
 }
 
-fn unsupported<T>(reason: &str) -> Result<T, Halt> {
+fn unsupported<T>(reason: &str) -> Result<T, StoryError> {
     invalid(format!("not possible with Python nodes: {reason}"))
 }
 
 impl World {
-    pub fn execute(&mut self, instruction: &Instruction<CallClaim>) -> Result<(), Halt> {
+    pub fn execute(&mut self, instruction: &Instruction<CallClaim>) -> Result<(), StoryError> {
         match instruction {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
@@ -34,9 +34,11 @@ impl World {
             Instruction::Run(time) => self.run(*time)?,
             Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver(messages) => {
-                self.take_messages(messages)?.into_iter().try_for_each(|msg| self.deliver_and_run(msg))?;
+                self.take_messages(messages)?.into_iter().try_for_each(|message| self.deliver_and_run(message))?;
             }
-            Instruction::Drop(messages) => self.take_messages(messages)?.into_iter().for_each(|msg| self.lose(msg)),
+            Instruction::Drop(messages) => {
+                self.take_messages(messages)?.into_iter().for_each(|message| self.drop_message(message))
+            }
             Instruction::Crash(nodes) => {
                 let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
                 if let Some(node) = nodes.iter().find(is_down) {
@@ -59,7 +61,7 @@ impl World {
                 let [term, candidate] = [*term, candidate.0].map(|number| Value::Int(number as i64));
                 self.call_node(Caller::Examiner, *node, "request_vote", vec![term, candidate])?;
             }
-            Instruction::Play(node, manner) => self.simulate(*node, *manner),
+            Instruction::Play(node, behaviour) => self.replace_with_stub(*node, *behaviour),
             Instruction::Duplicate(_) => return unsupported("a call uses a TCP connection, so it never arrives twice"),
             Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
             Instruction::Read(..) => return unsupported("the lab has no call for reading"),
@@ -74,24 +76,22 @@ impl World {
     }
 
     /// Ends a line of a story: the nodes act on the messages, and say whether they lead.
-    pub fn finish_step(&mut self) -> Result<(), Halt> {
+    pub fn finish_step(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         self.poll_leaders()
     }
 
-    pub fn ensure_running(&mut self, id: NodeId) -> Result<(), Halt> {
+    pub fn ensure_running(&mut self, id: NodeId) -> Result<(), StoryError> {
         let is_running = self.node(id).is_running();
         match self.history.nodes.get(&id) {
-            Some(NodeState::Simulated(_)) => {
-                invalid(format!("the story simulates {id}; restart {} starts your node", id.0))
-            }
+            Some(NodeState::Stub(_)) => invalid(format!("the story simulates {id}; restart {} starts your node", id.0)),
             _ if !is_running => invalid(format!("{id} is down")),
             _ => Ok(()),
         }
     }
 
     /// Lets the node's own time pass until it calls another one.
-    fn run_until_call(&mut self, id: NodeId) -> Result<(), Halt> {
+    fn run_until_call(&mut self, id: NodeId) -> Result<(), StoryError> {
         self.ensure_running(id)?;
         let end = self.node(id).now + MAX_TIMER_SECONDS;
         self.run_node(id, end, true)?;
@@ -102,14 +102,14 @@ impl World {
         Ok(())
     }
 
-    fn deliver_and_run(&mut self, message: HeldMessage) -> Result<(), Halt> {
+    fn deliver_and_run(&mut self, message: HeldMessage) -> Result<(), StoryError> {
         self.node(message.to).response_ticks = RESPONSE_TICKS;
         self.deliver(message)?;
         self.run_until_responded()
     }
 
     /// Delivers all messages, and then those that they cause.
-    fn deliver_all(&mut self) -> Result<(), Halt> {
+    fn deliver_all(&mut self) -> Result<(), StoryError> {
         for _ in 0..MAX_STEPS_PER_INSTANT {
             if self.in_flight.is_empty() {
                 return Ok(());
@@ -120,7 +120,7 @@ impl World {
         abort_run(format!("messages are still in flight after {MAX_STEPS_PER_INSTANT} deliveries"))
     }
 
-    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, Halt> {
-        network::take(&mut self.in_flight, links, *position).map_err(Halt::InvalidLine)
+    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, StoryError> {
+        network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }
 }

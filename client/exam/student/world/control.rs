@@ -41,31 +41,31 @@ impl ControlListener {
 
     /// Waits for the connection of this process.
     pub fn wait_for(&mut self, pid: u32) -> io::Result<ControlConnection> {
-        let started = Instant::now();
+        let started_at = Instant::now();
         loop {
-            if let Some(at) = self.unclaimed.iter().position(|process| process.pid == pid) {
-                return Ok(self.unclaimed.swap_remove(at));
+            if let Some(index) = self.unclaimed.iter().position(|connection| connection.pid == pid) {
+                return Ok(self.unclaimed.swap_remove(index));
             }
             match self.listener.accept() {
                 Ok((stream, _)) => {
                     stream.set_nonblocking(false)?;
                     socket::set_nodelay(&stream);
                     socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
-                    let mut process = ControlConnection {
+                    let mut connection = ControlConnection {
                         stream,
                         pid: 0,
                         buffer: Vec::new(),
                         next_timer: None,
                         made_progress: false,
                     };
-                    if let ProcessMessage::Hello(token, pid) = process.receive()
+                    if let ProcessMessage::Hello(token, pid) = connection.receive()
                         && token == self.token
                     {
-                        socket::set_read_timeout(&process.stream, Some(READ_TIMEOUT));
-                        self.unclaimed.push(ControlConnection { pid, ..process });
+                        socket::set_read_timeout(&connection.stream, Some(READ_TIMEOUT));
+                        self.unclaimed.push(ControlConnection { pid, ..connection });
                     }
                 }
-                Err(_) if started.elapsed() > CONNECT_TIMEOUT => return Err(io::ErrorKind::TimedOut.into()),
+                Err(_) if started_at.elapsed() > CONNECT_TIMEOUT => return Err(io::ErrorKind::TimedOut.into()),
                 Err(_) => thread::sleep(Duration::from_micros(100)),
             }
         }
@@ -157,8 +157,8 @@ impl ControlConnection {
 
     /// The next message, if all of it has come.
     fn next_message(&mut self) -> Option<ProcessMessage> {
-        let end = self.buffer.iter().position(|byte| *byte == b'\n')?;
-        let line = String::from_utf8_lossy(&self.buffer[..end]).into_owned();
+        let line_end = self.buffer.iter().position(|byte| *byte == b'\n')?;
+        let line = String::from_utf8_lossy(&self.buffer[..line_end]).into_owned();
         let words: Vec<&str> = line.split(' ').collect();
         let has_data = matches!(words[0], "prints" | "sent" | "datagram");
         let length = if has_data { words.last()?.parse().unwrap_or(usize::MAX) } else { 0 };
@@ -168,9 +168,9 @@ impl ControlConnection {
                 MAX_PAYLOAD_BYTES / 1024 / 1024
             )));
         }
-        let rest = end + 1 + length;
-        let data = self.buffer.get(end + 1..rest)?.to_vec();
-        self.buffer.drain(..rest);
+        let message_end = line_end + 1 + length;
+        let data = self.buffer.get(line_end + 1..message_end)?.to_vec();
+        self.buffer.drain(..message_end);
         Some(parse_message(&words, data).unwrap_or_else(|| ProcessMessage::Unsupported(format!("says {line:?}"))))
     }
 }
@@ -178,7 +178,7 @@ impl ControlConnection {
 fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
     let node = |word: &str| word.parse().ok().map(NodeId);
     Some(match *words {
-        ["hello", token, process] => ProcessMessage::Hello(token.to_string(), process.parse().ok()?),
+        ["hello", token, pid] => ProcessMessage::Hello(token.to_string(), pid.parse().ok()?),
         ["idle", now, next_timer, has_called, made_progress] => ProcessMessage::Idle {
             now: now.parse().ok()?,
             next_timer: next_timer.parse().ok(),
@@ -187,23 +187,23 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         },
         ["prints", at, _] => ProcessMessage::Output { at: at.parse().ok()?, data },
         ["flushes"] => ProcessMessage::Flushed,
-        ["seek", other] => ProcessMessage::Resolve(node(other)?, None),
-        ["call", other, port] => ProcessMessage::Resolve(node(other)?, Some(port.parse().ok()?)),
+        ["seek", target] => ProcessMessage::Resolve(node(target)?, None),
+        ["call", target, port] => ProcessMessage::Resolve(node(target)?, Some(port.parse().ok()?)),
         ["serves", port, kind, scope] => {
             ProcessMessage::Listening { port: port.parse().ok()?, is_udp: kind == "udp", is_local: scope == "own" }
         }
         ["closes", port, kind] => ProcessMessage::PortClosed { port: port.parse().ok()?, is_udp: kind == "udp" },
         ["accepts"] => ProcessMessage::Accepted,
         ["connects", end] => ProcessMessage::Connected { end: end.parse().ok()? },
-        ["has", has] => ProcessMessage::SearchResult(has == "1"),
+        ["has", found] => ProcessMessage::SearchResult(found == "1"),
         ["imports", module] => ProcessMessage::Imported(module.to_string()),
         ["sent", end, at, _] => ProcessMessage::Sent { end: end.parse().ok()?, at: at.parse().ok()?, data },
-        ["datagram", other, to, from, _] => {
+        ["datagram", target, to, from, _] => {
             let ports = DatagramPorts { from: from.parse().ok()?, to: to.parse().ok()? };
-            ProcessMessage::Datagram { to: node(other)?, ports, data }
+            ProcessMessage::Datagram { to: node(target)?, ports, data }
         }
-        ["forked", process] => ProcessMessage::Forked(process.parse().ok()?),
-        ["ended", process] => ProcessMessage::PollChild(process.parse().ok()?),
+        ["forked", pid] => ProcessMessage::Forked(pid.parse().ok()?),
+        ["ended", pid] => ProcessMessage::PollChild(pid.parse().ok()?),
         ["unseen", ..] => ProcessMessage::Untraceable(words[1..].join(" ")),
         ["unheld", ..] => ProcessMessage::Unsupported(words[1..].join(" ")),
         _ => return None,

@@ -25,7 +25,7 @@ if 'HELD' in os.environ:
     processes.spawned()
 ";
 /// Makes `held/waits.py` run the nodes as on macOS. In a build with debug assertions, tests can set it on Linux.
-const PLAIN_ENV_VAR: &str = "HELD_PLAIN";
+const PORTABLE_WAITS_ENV_VAR: &str = "HELD_PLAIN";
 /// This environment variable gives the nodes another random seed, for tests.
 const SEED_ENV_VAR: &str = "HELD_SEED";
 /// The versions of Python with which all tests pass.
@@ -49,7 +49,8 @@ impl ForkServer {
         let mut command = Command::new(&python.program);
         command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
-        let is_plain = !cfg!(target_os = "linux") || cfg!(debug_assertions) && env::var_os(PLAIN_ENV_VAR).is_some();
+        let use_portable_waits =
+            !cfg!(target_os = "linux") || cfg!(debug_assertions) && env::var_os(PORTABLE_WAITS_ENV_VAR).is_some();
         command.envs([
             ("LANG", "C.UTF-8"),
             NO_PROXY,
@@ -59,13 +60,13 @@ impl ForkServer {
             ("PYTHONIOENCODING", "utf-8"),
             // With this, a Python set has the same order in each run.
             ("PYTHONHASHSEED", "0"),
-            (PLAIN_ENV_VAR, if is_plain { "1" } else { "0" }),
+            (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
             (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
         ]);
         // Python also looks for modules in its working directory, where the student's file may have the name of one.
         command.env("PYTHONPATH", &temp_dir.path).current_dir(&temp_dir.path);
-        let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut python = started.map_err(|error| spawn_error("python3", &error))?;
+        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut python = spawned.map_err(|error| spawn_error("python3", &error))?;
         let (commands, responses) = (python.stdin.take(), python.stdout.take().map(BufReader::new));
         let Some(responses) = responses else { return Err(Failure::Failed("python3 has no output".to_string())) };
         let mut fork_server = ForkServer { python, commands, responses, temp_dir };
@@ -77,10 +78,12 @@ impl ForkServer {
                  {SUPPORTED_VERSIONS}"
             ))),
             None => {
-                let mut errors = String::new();
-                let _ = fork_server.python.stderr.take().map(|mut stderr| stderr.read_to_string(&mut errors));
-                let last = errors.lines().last().unwrap_or("it exited without output");
-                Err(Failure::Failed(format!("python3 does not start: {last}. Install Python {SUPPORTED_VERSIONS}")))
+                let mut stderr_text = String::new();
+                let _ = fork_server.python.stderr.take().map(|mut stderr| stderr.read_to_string(&mut stderr_text));
+                let last_line = stderr_text.lines().last().unwrap_or("it exited without output");
+                Err(Failure::Failed(format!(
+                    "python3 does not start: {last_line}. Install Python {SUPPORTED_VERSIONS}"
+                )))
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Aborts a story whose nodes exceed the limits on messages, output or run time.
 
-use super::{Counters, Halt, Limits, MB, World, abort_run};
+use super::{Counters, Limits, MB, StoryError, World, abort_run};
 
 /// How many times the processes of a story may run. Nodes that wake up 20 times per second reach it after half an hour.
 const MAX_TURNS: usize = 100_000;
@@ -10,13 +10,13 @@ pub const MAX_STEPS_PER_INSTANT: usize = 10_000;
 
 impl World {
     /// Counts time that the client itself spends on the story, as if processes had run this many times.
-    pub fn charge_turns(&mut self, turns: usize) -> Result<(), Halt> {
+    pub fn charge_turns(&mut self, turns: usize) -> Result<(), StoryError> {
         self.counters.turns += turns;
         self.charge_bytes(0)
     }
 
     /// Counts these bytes, and ends a story that takes too much.
-    pub fn charge_bytes(&mut self, bytes: usize) -> Result<(), Halt> {
+    pub fn charge_bytes(&mut self, bytes: usize) -> Result<(), StoryError> {
         self.counters.bytes += bytes;
         let Limits { bytes: max_bytes, prints: max_prints } = self.limits;
         let reason = match &self.counters {

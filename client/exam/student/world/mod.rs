@@ -50,20 +50,20 @@ const MB: usize = 1024 * 1024;
 
 /// Why a story cannot go on.
 #[derive(Debug)]
-pub enum Halt {
+pub enum StoryError {
     /// Its next line cannot be carried out.
     InvalidLine(String),
     /// The whole run does not count: no node has started, or one does something that cannot be held.
     InvalidRun(String),
 }
 
-impl Halt {
+impl StoryError {
     /// The first words of the message if a node cannot be held.
     pub const INVALID_RUN_PREFIX: &str = "Nothing was checked: ";
 }
 
-fn abort_run<T>(reason: impl fmt::Display) -> Result<T, Halt> {
-    Err(Halt::InvalidRun(format!("{}{reason}", Halt::INVALID_RUN_PREFIX)))
+fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
+    Err(StoryError::InvalidRun(format!("{}{reason}", StoryError::INVALID_RUN_PREFIX)))
 }
 
 /// A node of the student. While it is stopped its time stands still.
@@ -87,7 +87,7 @@ pub struct HeldNode {
     start_count: u64,
     has_flushed: bool,
     /// It has accepted a connection to the lab's port.
-    pub has_accepted: bool,
+    pub has_accepted_connection: bool,
     /// How many of its [`RESPONSE_TICKS`] are left.
     response_ticks: usize,
     /// `None` until it is started.
@@ -198,8 +198,8 @@ impl World {
 
     /// Why no node runs any more. `None`: a node still runs.
     pub fn exit_reason(&self) -> Option<&str> {
-        let raised = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
-        (!self.nodes.values().any(HeldNode::is_running)).then(|| raised.unwrap_or("its nodes exit immediately"))
+        let exception = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
+        (!self.nodes.values().any(HeldNode::is_running)).then(|| exception.unwrap_or("its nodes exit immediately"))
     }
 
     /// The common time, in seconds since the story began. Each later event has a later time.
@@ -237,10 +237,10 @@ impl World {
         self.history.events.push((at, event));
     }
 
-    fn record_disturbance(&mut self, node: NodeId, event: RunEvent) {
+    fn record_disruption(&mut self, node: NodeId, event: RunEvent) {
         let now = self.node(node).now;
         let at = self.next_event_time(Some((node, now)));
-        self.history.record_disturbance(at, event);
+        self.history.record_disruption(at, event);
     }
 
     /// Adds to the history what the node prints at its own time `now`.

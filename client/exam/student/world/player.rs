@@ -10,7 +10,7 @@ use raft_lab::text::cut;
 use super::claims::CallClaim;
 use super::connections::MessageKind;
 use super::version::file_version;
-use super::{Halt, World};
+use super::{StoryError, World};
 use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::page_writer::verdict_json;
@@ -37,16 +37,16 @@ pub struct Run {
     /// The claims that do not hold: the number of the story's line, and why.
     pub failed_claims: Vec<(usize, String)>,
     /// The broken rules, each also as the page shows it.
-    broken_rules: Vec<(Violation, Json)>,
+    violations: Vec<(Violation, Json)>,
     /// Why the story cannot go on.
     pub error: Option<String>,
-    /// Nothing counts, see [`Halt::InvalidRun`].
+    /// Nothing counts, see [`StoryError::InvalidRun`].
     is_invalid: bool,
 }
 
 impl Run {
-    pub fn broken_rules(&self) -> &[(Violation, Json)] {
-        if self.is_invalid { &[] } else { &self.broken_rules }
+    pub fn violations(&self) -> &[(Violation, Json)] {
+        if self.is_invalid { &[] } else { &self.violations }
     }
 }
 
@@ -97,10 +97,10 @@ impl StudentPlayer {
         }
         let executed = self.executed.len();
         for (step, line) in (executed + 1..).zip(&lines[executed..]) {
-            if let Err(halt) = self.step(step, line) {
-                self.run.error = Some(match halt {
-                    Halt::InvalidLine(reason) => line.error_message(&reason),
-                    Halt::InvalidRun(reason) => {
+            if let Err(error) = self.step(step, line) {
+                self.run.error = Some(match error {
+                    StoryError::InvalidLine(reason) => line.error_message(&reason),
+                    StoryError::InvalidRun(reason) => {
                         self.run.is_invalid = true;
                         // A node may be in an endless loop.
                         self.world.clear();
@@ -114,31 +114,31 @@ impl StudentPlayer {
         self.run.error = wrong;
     }
 
-    fn step(&mut self, step: usize, line: &Line<CallClaim>) -> Result<(), Halt> {
+    fn step(&mut self, step: usize, line: &Line<CallClaim>) -> Result<(), StoryError> {
         let at = self.world.page_writer.last_line_time;
         if let Instruction::Claim(claim) = &line.says {
             self.world.charge_turns(self.run.lines.len() / LINES_PER_TURN)?;
-            let (raw, lines) = (|at: usize| self.run.lines[at].1.text(), self.run.lines.iter());
+            let (line_text, lines) = (|index: usize| self.run.lines[index].1.text(), self.run.lines.iter());
             let finding = claim.check_memory(&mut self.world)?;
             let finding =
                 finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
-            self.run.failed_claims.extend(finding.why(raw).map(|reason| (step, line.error_message(&reason))));
-            let claim = claim_line(at, &line.words, &finding, raw);
+            self.run.failed_claims.extend(finding.why(line_text).map(|reason| (step, line.error_message(&reason))));
+            let claim = claim_line(at, &line.words, &finding, line_text);
             self.run.lines.push((step, claim));
             return Ok(());
         }
         self.run.lines.push((step, story_line(at, &line.words)));
         let result = self.world.execute(&line.says);
-        if let Err(Halt::InvalidLine(reason)) = result {
+        if let Err(StoryError::InvalidLine(reason)) = result {
             self.run.lines.pop();
-            return Err(Halt::InvalidLine(reason));
+            return Err(StoryError::InvalidLine(reason));
         }
         self.collect_events(step);
         if matches!(line.says, Instruction::Lab { .. })
             && result.is_ok()
             && let Some(reason) = self.world.exit_reason()
         {
-            return Err(Halt::InvalidRun(format!("{} does not start: {reason}", self.file_name())));
+            return Err(StoryError::InvalidRun(format!("{} does not start: {reason}", self.file_name())));
         }
         result
     }
@@ -148,10 +148,10 @@ impl StudentPlayer {
         let (world, run) = (&mut self.world, &mut self.run);
         ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
         run.lines.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
-        for broken in world.history.check_story() {
-            if run.broken_rules.iter().all(|(known, _)| known.message != broken.message) {
-                let data = world.page_writer.violation_json(&broken);
-                run.broken_rules.push((broken, data));
+        for violation in world.history.check_story() {
+            if run.violations.iter().all(|(known, _)| known.message != violation.message) {
+                let json = world.page_writer.violation_json(&violation);
+                run.violations.push((violation, json));
             }
         }
         run.message_log.record(step, &world.in_flight, |message| {
@@ -182,12 +182,12 @@ impl Player for StudentPlayer {
     fn play(&mut self, story: &str) -> Json {
         self.run_story(story);
         let run = &self.run;
-        let broken = run.broken_rules().iter().map(|(_, data)| data.clone()).collect();
+        let violations = run.violations().iter().map(|(_, json)| json.clone()).collect();
         let remark = match run.failed_claims.is_empty() {
             true => self.world.history.warnings(),
             false => "a claim of the story does not hold".to_string(),
         };
-        let verdict = if run.is_invalid { Json::Null } else { verdict_json(broken, &remark) };
+        let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
         let lines = run.lines.iter().map(|(step, line)| (*step, line));
         let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
         if let Json::Object(members) = &mut response {

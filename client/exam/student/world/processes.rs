@@ -6,7 +6,7 @@ use raft_lab::play::Manner;
 use raft_lab::types::NodeId;
 
 use super::connections::rounds_to_seconds;
-use super::{Halt, HeldNode, TICK, World};
+use super::{HeldNode, StoryError, TICK, World};
 use crate::exam::student::held_output::HeldOutput;
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::net::thread::spawn_error;
@@ -19,11 +19,11 @@ const MAX_STARTUP_TICKS: usize = 100;
 
 impl World {
     /// Starts these nodes with the file as it is now.
-    pub fn start(&mut self, nodes: &[NodeId]) -> Result<(), Halt> {
+    pub fn start(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
         for id in nodes {
             self.launch(*id)
-                .map_err(|error| Halt::InvalidRun(spawn_error(&id.to_string(), &error).message().to_string()))?;
-            self.record_disturbance(*id, RunEvent::Started(*id));
+                .map_err(|error| StoryError::InvalidRun(spawn_error(&id.to_string(), &error).message().to_string()))?;
+            self.record_disruption(*id, RunEvent::Started(*id));
             self.history.started_at.insert(*id, self.counters.last_event_at);
             self.wait_until_idle(*id, 0)?;
         }
@@ -72,20 +72,20 @@ impl World {
         let (now, processes) = (node.now, std::mem::take(&mut node.processes));
         node.ports.clear();
         node.inbox.clear();
-        let processes: Vec<u32> = processes.into_iter().flatten().map(|process| process.pid).collect();
-        processes.first().into_iter().for_each(|process| self.fork_server.kill(*process));
+        let pids: Vec<u32> = processes.into_iter().flatten().map(|process| process.pid).collect();
+        pids.first().into_iter().for_each(|pid| self.fork_server.kill(*pid));
         self.flush_output(id);
         let at = self.next_event_time(Some((id, now)));
         self.history.record_stop(id, at);
         self.in_flight.retain(|message| message.to != id);
-        self.break_connections(&processes);
+        self.close_connections_of(&pids);
     }
 
     /// The story answers for the node from now on.
-    pub fn simulate(&mut self, id: NodeId, manner: Manner) {
+    pub fn replace_with_stub(&mut self, id: NodeId, behaviour: Manner) {
         self.stop(id);
-        self.record_disturbance(id, RunEvent::Started(id));
-        self.history.nodes.insert(id, NodeState::Simulated(manner));
+        self.record_disruption(id, RunEvent::Started(id));
+        self.history.nodes.insert(id, NodeState::Stub(behaviour));
         // Only started nodes are judged.
         self.history.started_at.remove(&id);
     }

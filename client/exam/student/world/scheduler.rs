@@ -8,7 +8,7 @@ use raft_lab::types::NodeId;
 use super::connections::{HeldMessage, LAB_PORT, ROUND_SECONDS, rounds_to_seconds};
 use super::control::{ControlConnection, ProcessMessage};
 use super::limits::MAX_STEPS_PER_INSTANT;
-use super::{Halt, HeldNode, TICK, World, abort_run};
+use super::{HeldNode, StoryError, TICK, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState};
 
@@ -19,7 +19,7 @@ const LEADER_POLL_ROUNDS: u64 = 100;
 
 impl World {
     /// All nodes act on the messages that have arrived. No time passes.
-    pub fn settle(&mut self) -> Result<(), Halt> {
+    pub fn settle(&mut self) -> Result<(), StoryError> {
         for _ in 0..MAX_STEPS_PER_INSTANT {
             let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inbox.is_empty()) else { return Ok(()) };
             self.run_node(*id, node.now, false)?;
@@ -29,23 +29,23 @@ impl World {
 
     /// Lets the node's own time pass up to this limit. With `stop_on_call`, it stops earlier when the node calls
     /// another one.
-    pub fn run_node(&mut self, id: NodeId, limit: f64, stop_on_call: bool) -> Result<(), Halt> {
+    pub fn run_node(&mut self, id: NodeId, limit: f64, stop_on_call: bool) -> Result<(), StoryError> {
         self.node(id).has_called = false;
         for _ in 0..MAX_STEPS_PER_INSTANT {
             let node = self.node(id);
-            let (now, count, is_paused) = (node.now, node.processes.len(), stop_on_call && node.has_called);
+            let (now, process_count, is_paused) = (node.now, node.processes.len(), stop_on_call && node.has_called);
             let limit = if is_paused { now } else { limit };
             // Of several processes, one runs at a time. Time passes only when all are idle.
             let mut progressed = false;
-            for index in 0..count {
-                self.resume_process(id, index, if count == 1 { limit } else { now }, stop_on_call);
-                progressed |= self.wait_until_idle(id, index)? && count > 1;
+            for index in 0..process_count {
+                self.resume_process(id, index, if process_count == 1 { limit } else { now }, stop_on_call);
+                progressed |= self.wait_until_idle(id, index)? && process_count > 1;
             }
-            if self.deliver_loopback(id)? || progressed || self.node(id).processes.len() != count {
+            if self.deliver_loopback(id)? || progressed || self.node(id).processes.len() != process_count {
                 continue;
             }
             let node = self.node(id);
-            let is_due = node.next_timer().is_some_and(|due| due <= limit) && count > 1;
+            let is_due = node.next_timer().is_some_and(|due| due <= limit) && process_count > 1;
             if is_due && !(stop_on_call && node.has_called) {
                 node.now = node.now.max(node.next_timer().unwrap_or_default());
                 continue;
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Delivers the messages of the node to itself. Returns whether there were any.
-    fn deliver_loopback(&mut self, id: NodeId) -> Result<bool, Halt> {
+    fn deliver_loopback(&mut self, id: NodeId) -> Result<bool, StoryError> {
         let is_loopback = |message: &mut HeldMessage| message.from == id && message.to == id;
         let messages: Vec<HeldMessage> = self.in_flight.extract_if(.., is_loopback).collect();
         messages.into_iter().try_for_each(|message| self.deliver(message))?;
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Answers the messages of a process until it is idle or has ended. Returns whether it has done anything.
-    pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, Halt> {
+    pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         let Some(mut process) = self.node(id).processes.get_mut(index).and_then(Option::take) else { return Ok(false) };
         let is_alive = self.serve_process(id, &mut process);
         let (pid, made_progress) = (process.pid, process.made_progress);
@@ -89,21 +89,21 @@ impl World {
             node.processes.remove(index);
             node.exited_pids.push(pid);
             node.inbox.remove(&pid);
-            node.ports.retain(|_, server| *server != pid);
-            self.break_connections(&[pid]);
+            node.ports.retain(|_, owner_pid| *owner_pid != pid);
+            self.close_connections_of(&[pid]);
         }
         Ok(made_progress || !is_alive)
     }
 
     /// Returns whether the process still runs.
-    fn serve_process(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, Halt> {
+    fn serve_process(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
         loop {
             self.charge_bytes(0)?;
             match process.receive() {
-                ProcessMessage::Idle { now, next_timer: due, has_called: called, made_progress: did } => {
-                    (process.next_timer, process.made_progress) = (due, did);
+                ProcessMessage::Idle { now, next_timer, has_called, made_progress } => {
+                    (process.next_timer, process.made_progress) = (next_timer, made_progress);
                     let node = self.node(id);
-                    (node.now, node.has_called) = (node.now.max(now), node.has_called || called);
+                    (node.now, node.has_called) = (node.now.max(now), node.has_called || has_called);
                     return Ok(true);
                 }
                 ProcessMessage::Exited | ProcessMessage::Hello(..) | ProcessMessage::SearchResult(_) => {
@@ -116,7 +116,7 @@ impl World {
                     self.feed_output(id, at, &data);
                 }
                 ProcessMessage::Flushed => self.node(id).has_flushed = true,
-                ProcessMessage::Accepted => self.node(id).has_accepted = true,
+                ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
                 ProcessMessage::Connected { end } => _ = self.accept(end / 2),
                 ProcessMessage::Untraceable(description) => {
@@ -132,7 +132,9 @@ impl World {
                     self.node(id).ports.insert((port, is_udp), process.pid);
                 }
                 ProcessMessage::PortClosed { port, is_udp } => _ = self.node(id).ports.remove(&(port, is_udp)),
-                ProcessMessage::Resolve(other, port) => process.send_line(&self.resolve(id, process.pid, other, port)),
+                ProcessMessage::Resolve(target, port) => {
+                    process.send_line(&self.resolve(id, process.pid, target, port))
+                }
                 ProcessMessage::Forked(child) => {
                     let fork_error = |reason| abort_run(format!("{id} cannot start a process: {reason}"));
                     let child = self.listener.wait_for(child).or_else(fork_error)?;
@@ -151,8 +153,8 @@ impl World {
     }
 
     /// Lets time pass for all nodes. Messages arrive in the next round.
-    pub fn run(&mut self, time: Duration) -> Result<(), Halt> {
-        let end = self.round_after(time.as_secs_f64());
+    pub fn run(&mut self, duration: Duration) -> Result<(), StoryError> {
+        let end = self.round_after(duration.as_secs_f64());
         while self.advance(end)? {}
         Ok(())
     }
@@ -173,7 +175,7 @@ impl World {
 
     /// Lets time pass up to and including the next round in which something happens, but not beyond the round `end`.
     /// Returns false at the end. One long run gives the same result as several short ones.
-    pub fn advance(&mut self, end: u64) -> Result<bool, Halt> {
+    pub fn advance(&mut self, end: u64) -> Result<bool, StoryError> {
         let now = self.counters.rounds;
         for node in self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(now) + node.clock_offset) {
             node.clock_offset = node.now - rounds_to_seconds(now);
@@ -182,7 +184,7 @@ impl World {
             |node: &HeldNode| Some(((node.next_timer()? - node.clock_offset) / ROUND_SECONDS + EPSILON) as u64);
         let timers = self.nodes.values().filter_map(timer_round);
         let next_event =
-            timers.chain(self.in_flight.iter().map(|msg| msg.arrival_round)).map(|round| round.max(now)).min();
+            timers.chain(self.in_flight.iter().map(|message| message.arrival_round)).map(|round| round.max(now)).min();
         let next_poll = now.next_multiple_of(LEADER_POLL_ROUNDS);
         let next = next_event.map_or(next_poll, |next_event| next_event.min(next_poll));
         if next >= end {
@@ -191,9 +193,9 @@ impl World {
         }
         self.set_round(next);
         // One at a time: a connection closes only after its last message.
-        while let Some(index) = self.in_flight.iter().position(|msg| msg.arrival_round <= next) {
-            let msg = self.in_flight.remove(index);
-            self.deliver(msg)?;
+        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= next) {
+            let message = self.in_flight.remove(index);
+            self.deliver(message)?;
         }
         if next == next_poll {
             self.poll_leaders()?;
@@ -216,21 +218,22 @@ impl World {
 
     /// Lets these nodes run at the same time, each up to its limit. Their messages are answered in a fixed order, so
     /// the run is the same each time.
-    fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), Halt> {
-        let (single, multi): (Vec<_>, Vec<_>) = nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
-        single.iter().for_each(|(id, limit)| self.resume_process(*id, 0, *limit, false));
-        for (id, limit) in single {
+    fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), StoryError> {
+        let (single_process, multi_process): (Vec<_>, Vec<_>) =
+            nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
+        single_process.iter().for_each(|(id, limit)| self.resume_process(*id, 0, *limit, false));
+        for (id, limit) in single_process {
             self.wait_until_idle(id, 0)?;
             if self.deliver_loopback(id)? {
                 self.run_node(id, limit, false)?;
             }
         }
-        multi.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
+        multi_process.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
     }
 
     /// All nodes act on the messages that have arrived. A node that owes an answer, and does not wait for one, may take
     /// some ticks of its own time.
-    pub fn run_until_responded(&mut self) -> Result<(), Halt> {
+    pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         for id in ALL_NODES {
             while self.node(id).response_ticks > 0 && self.has_unanswered_call(id) && self.awaited_node(id).is_none() {
@@ -245,7 +248,7 @@ impl World {
     }
 
     /// Whether a process of the node has this text in memory or in a file, see `held/memory.py`.
-    pub fn has_string(&mut self, id: NodeId, text: &str) -> Result<bool, Halt> {
+    pub fn has_string(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
         for process in self.node(id).processes.iter_mut().flatten() {
             process.send(format!("has {}\n{text}", text.len()).as_bytes());
             match process.receive() {
@@ -258,7 +261,7 @@ impl World {
     }
 
     /// Asks each node that serves whether it leads.
-    pub fn poll_leaders(&mut self) -> Result<(), Halt> {
+    pub fn poll_leaders(&mut self) -> Result<(), StoryError> {
         let serving = self.history.nodes.iter().filter(|(_, node)| matches!(node, NodeState::Serving(_)));
         for id in serving.map(|(id, _)| *id).collect::<Vec<_>>() {
             let last_poll = self.history.calls.iter().rev().find(|call| call.to == id && call.from == Caller::Examiner);

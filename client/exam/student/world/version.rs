@@ -14,9 +14,9 @@ pub fn file_version(file: &Path) -> String {
     let packages = entries(dir).filter(|path| path.join("__init__.py").is_file());
     let modules = entries(dir).chain(packages.flat_map(|package| entries(&package)));
     let modules = modules.filter(|path| path.extension().is_some_and(|extension| extension == "py")).take(MAX_FILES);
-    let mut times: Vec<String> = modules.filter_map(|path| fs::metadata(path).ok().map(file_stamp)).collect();
-    times.sort();
-    fingerprint.extend(times);
+    let mut stamps: Vec<String> = modules.filter_map(|path| fs::metadata(path).ok().map(file_stamp)).collect();
+    stamps.sort();
+    fingerprint.extend(stamps);
     fingerprint
 }
 
@@ -25,6 +25,7 @@ fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 }
 
 fn file_stamp(metadata: Metadata) -> String {
-    let at = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or(Duration::ZERO);
-    format!("{:x}.{:x} ", at.as_nanos(), metadata.len())
+    let modified_at =
+        metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or(Duration::ZERO);
+    format!("{:x}.{:x} ", modified_at.as_nanos(), metadata.len())
 }
