@@ -1,4 +1,5 @@
-//! The exam: runs and grades the nodes that students write in Python, and grades their solutions to the Play levels.
+//! The exam: runs and grades the Raft nodes that students write in Python, and grades their solutions to the levels
+//! (the puzzles of `client play`). A *story* is a script of commands such as `crash 1`, and *the page* is the web UI.
 //!
 //! This module is optional: the rest of the client calls only the four functions that it exports. To remove it, delete
 //! this directory and remove `exam` from the default features in `Cargo.toml`. The lab and its tests still work. Only

@@ -1,4 +1,5 @@
-//! `client play FILE.py`: runs a student's file as three nodes in virtual time, controlled by a story.
+//! `client play FILE.py`: runs a student's file as three nodes in virtual time. The nodes are controlled by a *story*,
+//! a script of commands such as `crash 1`.
 
 use std::fs::File;
 use std::io;
@@ -15,6 +16,8 @@ use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 
+/// `story` holds the arguments after the file name. With `-`, plays a story from standard input and prints the result.
+/// Otherwise, serves the web page.
 pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
@@ -50,10 +53,12 @@ pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Fai
     server::serve_stories(arguments, player, &fragment)
 }
 
-/// The part of the page's address for this story, which is a name, a link with or without its server, or a file.
+/// Returns the URL fragment that opens `story` on the web page. `story` is the name of a built-in story, a link (a full
+/// URL or only its fragment), or a file path.
 fn story_fragment(story: &str) -> Result<String, Failure> {
     let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
-    // A story has several lines or begins with `lab`. So `story.txt` is no link, also if the file is missing.
+    // An encoded story contains `..` (a line break) or starts with `lab`. So `story.txt` is not treated as a link, even
+    // if that file is missing.
     let is_encoded = fragment
         .strip_prefix(link::STORY_PREFIX)
         .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));

@@ -1,4 +1,4 @@
-//! `client cluster FILE.py`: runs a student's file as the lab's three nodes in real time, and serves the live page.
+//! `client cluster FILE.py`: runs a student's Python file as three nodes in real time, and serves the live web page.
 
 mod student_nodes;
 
@@ -24,7 +24,7 @@ use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
 use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 
-/// After this many updates of the page the run is judged.
+/// The run is checked for rule violations after this many page updates.
 const PAGE_UPDATES_PER_CHECK: u32 = 20;
 
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
@@ -62,6 +62,7 @@ client  | the page of this run, for a browser: {}\n",
     nodes.start(&ALL_NODES, &[])?;
     let console_nodes = nodes.clone();
     console::listen(move |command| match command {
+        // The handler returns false to stop reading commands.
         ConsoleCommand::Quit => quit_sender.send(()).is_err(),
         ConsoleCommand::Eof => false,
         ConsoleCommand::Stop(node) if console_nodes.network.is_running(node) => {
@@ -77,11 +78,10 @@ client  | the page of this run, for a browser: {}\n",
     monitor(&nodes, &source_path, &page.tape, &quit_receiver)
 }
 
-/// Shows the calls on the page, and broken rules there and in the terminal, until the end.
+/// Shows the calls on the page, and rule violations on the page and in the terminal. Returns when the user quits.
 fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Receiver<()>) -> Result<(), Failure> {
     let mut page_writer = PageWriter::new(nodes.network.clock.started_at());
-    // For each broken rule: when it was found, in seconds after the start; what has happened; and its data for the
-    // page.
+    // Each tuple holds the detection time (seconds since the start), the message, and the JSON for the page.
     let mut known_violations: Vec<(f64, String, Json)> = Vec::new();
     let (mut source, mut saved_at) = (Vec::new(), 0.0);
     loop {
@@ -98,7 +98,7 @@ fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Recei
         let history = nodes.network.history();
         let (new_violations, silence, mut remark) =
             (history.check_live(now), history.check_silence(now), history.warnings());
-        // When all nodes run the newly saved file, the rules that the old one broke are forgotten.
+        // Once all nodes run the newly saved file, discard the violations of its previous version.
         let all_restarted = history.started_at.values().all(|started_at| *started_at > saved_at);
         drop(history);
         known_violations.retain(|(found_at, ..)| !all_restarted || *found_at > saved_at);

@@ -1,4 +1,5 @@
-//! Implements the live page's buttons for a student's nodes: appends, faults and the split vote.
+//! Implements the buttons of the live web page for a student's nodes: append a string, inject a fault, and force a
+//! split vote.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -19,13 +20,13 @@ use crate::server::nodes::{APPEND_TIMEOUT, Nodes};
 use crate::server::pool::WriterPool;
 use crate::terminal::output::Failure;
 
-/// How often the page gets the calls.
+/// The interval at which new calls are sent to the page.
 pub const PAGE_UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two searches for the leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout of is_leader().
+/// The timeout for a call to the student's `is_leader()`.
 const IS_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The timeout of leader_receive_log().
+/// The timeout for a call to the student's `leader_receive_log()`.
 const APPEND_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
@@ -39,8 +40,8 @@ impl StudentNodes {
         unpoisoned(self.processes.lock())
     }
 
-    /// Starts these nodes with the file as it is now, and restarts those that run. The timers of the `candidates` end
-    /// first, and at the same time.
+    /// Starts or restarts `nodes` with the current version of the file. The `candidates` get the same short election
+    /// timeout, so that they start an election first, and at the same time.
     pub fn start(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
         nodes.iter().for_each(|node| processes.stop(*node));
@@ -79,7 +80,8 @@ impl StudentNodes {
         Ok(())
     }
 
-    /// Adds the fault to the history, and returns the history still locked. [`Processes`] takes the same lock.
+    /// Adds the fault to the history, and returns the lock guard. Drop the guard before calling [`Processes`], which
+    /// takes the same lock.
     fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
         history.record_disruption(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
@@ -88,7 +90,8 @@ impl StudentNodes {
 }
 
 impl Nodes for StudentNodes {
-    /// Like the course's client: looks for the leader, and gives it the string.
+    /// Finds the leader and sends it the string, as the lab's client does. The flag in an error is true if the string
+    /// may still be appended.
     fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
         let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
         let is_leader = |node: &NodeId| {
@@ -100,7 +103,7 @@ impl Nodes for StudentNodes {
                 let call =
                     call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPEND_CALL_TIMEOUT);
                 let reason = || format!("{leader} says {}", call.response_text());
-                // The page first gets the calls, and then the answer.
+                // Let the page receive the calls before it receives the result.
                 thread::sleep(2 * PAGE_UPDATE_INTERVAL);
                 return if call.is_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
             }
@@ -114,7 +117,8 @@ impl Nodes for StudentNodes {
         faults.iter().map(|(node, faults)| (*node, send(*node, faults))).collect()
     }
 
-    /// Makes node_1 and node_3 candidates at the same time. That takes new processes, with the same random seed.
+    /// Makes node_1 and node_3 candidates at the same time, by restarting all nodes and giving these two the same
+    /// random seed.
     fn split_vote(&self) -> Result<String, String> {
         self.start(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]]).map_err(|error| error.message().to_string())?;
         Ok("restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s"

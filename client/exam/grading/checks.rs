@@ -1,4 +1,4 @@
-//! Lists the checks of the exam, and maps their results to grades.
+//! Lists the checks of the exam (the autograder for students' Python nodes), and maps their results to grades.
 
 use std::fmt;
 
@@ -8,12 +8,13 @@ use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
-    /// Whether the nodes start. If they do not, no other check can be judged.
+    /// The check that the nodes start. If it fails, all other checks are inconclusive.
     Start,
-    /// The runs that the lab's page shows.
+    /// The scenarios that the lab assignment describes.
     Lab,
+    /// Harder scenarios that test the same requirements.
     Advanced,
-    /// Only Raft asks for this, not the lab. It never counts.
+    /// Behaviour that Raft requires but the lab does not. A failure is reported as a note and does not count.
     Note,
 }
 

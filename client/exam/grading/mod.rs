@@ -1,8 +1,9 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
 //! `submissions` finds the files, and `queue` runs the checks on them. The checks are listed in `checks` and
-//! implemented in `startup`, `three_nodes`, `same_log`, `votes` and `single_node`. They control the nodes through `trial`.
-//! `report` formats the results, and `story` shrinks the story that reproduces a failed check.
+//! implemented in `startup`, `three_nodes`, `same_log`, `votes` and `single_node`. They control the nodes through
+//! `trial`. `report` formats the results, and `story` shrinks the story (a script of commands) that reproduces a failed
+//! check.
 
 mod checks;
 mod queue;
@@ -35,7 +36,7 @@ use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
 
-/// The version of the checks. Add 1 with each change that can give a file another result.
+/// The version of the checks. Increment it with every change that can alter the result for a file.
 const EXAM_VERSION: u32 = 5;
 const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_csv };
 const PAGE_FILE: OutputKind =
@@ -43,6 +44,7 @@ const PAGE_FILE: OutputKind =
 
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
+    // `--jobs` is validated, but has no effect.
     arguments.number("--jobs", 1, 100)?;
     let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
@@ -54,7 +56,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         fs::create_dir_all(dir).map_err(create_error)?;
     }
 
-    // With a table on standard output the reports go to standard error.
+    // If the CSV goes to standard output, the reports go to standard error.
     let csv_on_stdout = csv_writer.as_ref().is_some_and(OutputWriter::is_stdout);
     let print_report = |text: &str| print_or_report(csv_on_stdout, text);
     let mut add_row =
@@ -64,7 +66,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     print_report(&format!(
         "Exam {EXAM_VERSION} of raft-lab {crate_version}, Python {version}. Each file runs unchanged, with your permissions.\n"
     ))?;
-    // A check and its nodes wait for each other all the time. One more thread uses these pauses.
+    // A worker often blocks while it waits for its nodes, so one extra thread keeps the CPUs busy.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;
     let mut exam_results =
         queue::start(&python, paths, &checks, threads, pages_dir.is_some()).map_err(as_usage_error)?;
@@ -88,7 +90,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     worst_exit_code(&exit_codes)
 }
 
-/// Writes a page for each FAIL. Returns lines with their paths.
+/// Writes an HTML page for each failed check that has a story. Returns the report lines that list the paths.
 fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
     let (mut saved_paths, name) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
     for CheckOutcome { check, result, .. } in results {
@@ -108,12 +110,12 @@ fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String
     Ok(saved_paths)
 }
 
-/// Gives an error exit code 2 instead of 1, because 1 means a FAIL here.
+/// Converts an error to exit code 2, because `client exam` reserves exit code 1 for a failed check.
 fn as_usage_error(failure: Failure) -> Failure {
     if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
 }
 
-/// The checks that `--only` names; without it, all.
+/// Returns the checks listed in `--only`, or all checks if the flag is absent.
 fn select_checks(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
     let names = || CHECKS.iter().map(|check| check.name);
     let selected: Vec<&str> = only.map_or(names().collect(), |only| only.split(',').collect());

@@ -1,4 +1,5 @@
-//! Runs the checks on a pool of threads. Each thread has its own `World` (see `student/world/mod.rs`).
+//! Runs the exam's checks on a pool of threads. A job is one check on one student's file. Each thread has its own
+//! `World`, a simulated cluster (see `student/world/mod.rs`).
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,50 +17,50 @@ use crate::exam::student::world::player::StudentPlayer;
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, ProgressLine};
 
-/// The most threads: each has up to 20 open files, and a shell may allow 256.
+/// Each thread has up to 20 open files, and the open-file limit may be as low as 256.
 const MAX_THREADS: usize = 8;
-/// How much time may go into making the stories of one file shorter.
+/// The time budget per file for shrinking stories, the scripts that reproduce failed checks.
 const SHRINK_BUDGET: Duration = Duration::from_secs(2);
-/// How much of it may go into one story.
+/// The part of [`SHRINK_BUDGET`] that a single story may use.
 const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
 
 struct QueuedFile {
     path: PathBuf,
-    /// Whether its nodes start. The first thread that needs to know plays this check, and the others wait.
+    /// Whether the file passes the startup check. The first thread that needs the result runs the check, while the
+    /// other threads wait.
     startup_ok: OnceLock<bool>,
-    /// What is left of [`SHRINK_BUDGET`].
+    /// The unused part of [`SHRINK_BUDGET`].
     shrink_budget: Mutex<Duration>,
 }
 
 struct CheckQueue {
     files: Vec<QueuedFile>,
     checks: Vec<&'static Check>,
-    /// Whether each FAIL also gets a page, for `--save`.
+    /// Whether to build an HTML page for each failed check (`--save`).
     saves_pages: bool,
     next_job: AtomicUsize,
     result_sender: Sender<FinishedCheck>,
 }
 
 struct FinishedCheck {
-    /// The index of its file.
+    /// The index of the file in [`CheckQueue::files`].
     file: usize,
     name: &'static str,
-    /// Usually the result of this check. The first check of a file that needs to know whether its nodes start also adds
-    /// the result of `startup_ok`. Then `startup_ok` itself has none.
+    /// The outcomes that [`CheckQueue::run_job`] returned.
     results: Vec<CheckOutcome>,
 }
 
-/// The results of all files, as they arrive.
+/// Collects the results of all files as the workers finish them.
 pub struct ExamResults {
     receiver: Receiver<FinishedCheck>,
-    /// For each file how many checks are left, and the results of the others.
+    /// For each file: the number of unfinished checks, and the outcomes received so far.
     files: Vec<(usize, Vec<CheckOutcome>)>,
     finished_count: usize,
     total: usize,
     progress: ProgressLine,
 }
 
-/// Starts to judge these files by these checks, with this many threads.
+/// Starts up to `threads` workers that run each of the `checks` on each file in `paths`.
 pub fn start(
     python: &Arc<Python>,
     paths: Vec<PathBuf>,
@@ -82,7 +83,7 @@ pub fn start(
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
     for _ in 1..threads.min(MAX_THREADS).min(total) {
         let (queue, python) = (queue.clone(), python.clone());
-        // If this thread gets no nodes, the other threads do its work.
+        // If this worker cannot start Python, the other workers take over its jobs.
         start_thread("checks", move || {
             StudentPlayer::new(&python, PathBuf::new()).map(|player| queue.run_worker(player))
         })?;
@@ -92,7 +93,7 @@ pub fn start(
 }
 
 impl ExamResults {
-    /// Waits for all results of this file, and returns them in the order of the table.
+    /// Waits for all results of the file with this index, and returns them in the order of [`CHECKS`].
     pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
         while self.files[file].0 > 0 {
             let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
@@ -123,6 +124,10 @@ impl CheckQueue {
         }
     }
 
+    /// Runs `check`, provided that the file passes the startup check.
+    ///
+    /// The startup check runs once per file, in whichever job comes first. That job also returns the startup outcome,
+    /// if the startup check was selected or did not pass. The job for the startup check itself may thus return nothing.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         let (start_check, mut results) = (&CHECKS[0], Vec::new());
         let startup_ok = *file.startup_ok.get_or_init(|| {

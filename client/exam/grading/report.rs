@@ -1,4 +1,5 @@
-//! Formats the results for a file: the text report, with the evidence for each failed check, and the CSV row.
+//! Formats the exam results for a student's file: the text report, with the evidence for each failed check, and the CSV
+//! row. A *story* is a script of commands that reproduces a failed check in `client play`.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -11,19 +12,19 @@ use crate::terminal::container::in_container;
 use crate::terminal::options::is_python;
 use crate::terminal::shell::{quote_word, this_program};
 
-/// The command that shows a story with the exam's container, as in client/docs/exam.md.
+/// The command that runs `client play` in the exam's container, as documented in client/docs/exam.md.
 const CONTAINER_PLAY_COMMAND: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
 raft-lab-exam play --bind 0.0.0.0";
 
-/// These checks are newer than the table's columns `ok` and `findings`. Their columns come last, so that the others
-/// keep their places for the programs that read the table.
+/// These checks were added after the CSV columns `ok` and `findings`. Their columns come last, so that programs that
+/// read the CSV still find the older columns in the same positions.
 const LAST_COLUMNS: [&str; 1] = ["same-log"];
 
 pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
     format!("\n{name}\n{}{}\n{name}: {}\n", format_table(results), format_failures(results, name), summary(results).0)
 }
 
-/// The summary of a file, and its exit code.
+/// Returns the one-line summary for a file, and the exit code: 0 (ok), 1 (failed) or 3 (inconclusive).
 pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
     let (failed, total) = (count_grades(results, |grade| grade == Grade::Fail), count_grades(results, |_| true));
     let (text, exit_code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
@@ -36,7 +37,7 @@ pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
     (warnings.fold(text, |text, warning| format!("{text}; {warning}")), exit_code)
 }
 
-/// `cannot be judged: votes, majority (its nodes talk in a way of their own)`
+/// Lists the inconclusive checks, grouped by reason: `inconclusive: votes, majority (REASON); output (REASON)`.
 fn format_inconclusive(results: &[CheckOutcome]) -> String {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     for CheckOutcome { check, result, .. } in results.iter().filter(|outcome| outcome.check.group != Group::Note) {
@@ -50,7 +51,7 @@ fn format_inconclusive(results: &[CheckOutcome]) -> String {
     format!("inconclusive: {}", reasons.join("; "))
 }
 
-/// How many checks have a grade for which `predicate` is true, without the notes.
+/// Counts the checks whose grade satisfies `predicate`. Checks in [`Group::Note`] are excluded.
 fn count_grades(results: &[CheckOutcome], predicate: impl Fn(Grade) -> bool) -> usize {
     results.iter().filter(|outcome| outcome.check.group != Group::Note && predicate(outcome.grade())).count()
 }
@@ -81,7 +82,8 @@ fn format_table(results: &[CheckOutcome]) -> String {
     text
 }
 
-/// The proof of each FAIL: the calls in their order, what the lab asks for, a question, and the story that shows it.
+/// Describes each failed check: the calls in chronological order, the violated rule with a hint, and the replay
+/// command.
 fn format_failures(results: &[CheckOutcome], file: &str) -> String {
     let mut text = String::new();
     for outcome @ CheckOutcome { check, result, .. } in results {
@@ -93,6 +95,7 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
             let line = format!("{:8.3}  {:<width$}", entry.at, entry.text);
             let _ = match entry.remark {
                 "" => writeln!(text, "{}", line.trim_end()),
+                // Move the remark to its own line if it would not fit in 80 columns.
                 remark if line.chars().count() + remark.len() > 76 => {
                     writeln!(text, "{}\n{:10}◀ {remark}", line.trim_end(), "")
                 }
@@ -106,8 +109,8 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
     text
 }
 
-/// The command that shows the story. `None`: there is no story, or `play` would not take a file with this name
-/// for a node.
+/// Returns the command that replays the story. Returns `None` if the story is empty, or if `client play` would not
+/// recognise the file name as a Python file.
 pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
     let is_playable = is_python(Path::new(file)) && !story.is_empty();
     let (file, story) = (quote_word(&escape_file_name(file)), link::address(&story.join("\n")));
@@ -115,7 +118,7 @@ pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
     is_playable.then(|| format!("{program} {file} {story}"))
 }
 
-/// Puts `./` before a name that a command would take for a flag, or a spreadsheet for a formula.
+/// Prefixes `./` to a name that a command would mistake for a flag, or a spreadsheet for a formula.
 fn escape_file_name(file: &str) -> String {
     if file.starts_with(['=', '+', '-', '@']) { format!("./{file}") } else { file.to_string() }
 }
@@ -124,7 +127,7 @@ pub fn csv_header(checks: &[&Check]) -> String {
     format_row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
 }
 
-/// A row with these three cells, and one for each check.
+/// Formats a CSV row with the three fixed cells and one cell per check.
 fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
     let (last_columns, first_columns): (Vec<&Check>, _) =
         checks.iter().partition(|check| LAST_COLUMNS.contains(&check.name));
@@ -132,8 +135,8 @@ fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: 
     csv::format_row(&[vec![file], cells(first_columns), vec![ok_count, findings], cells(last_columns)].concat())
 }
 
-/// Whether a text begins with a row like that of [`csv_header`], of this or an earlier version. A spreadsheet program
-/// may have saved it with a byte order mark.
+/// Returns true if the text starts with a header from [`csv_header`], of this or an earlier version. A spreadsheet
+/// program may have added a byte order mark.
 pub fn is_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
@@ -157,7 +160,8 @@ pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> Strin
     });
     let findings = findings.collect::<Vec<_>>().join("; ");
     let ok_count = count_grades(results, |grade| grade == Grade::Ok).to_string();
-    // If the nodes do not start, there is a result of `starts` even if that check was not chosen. It has no column.
+    // If the nodes do not start, `results` contains the check `starts` even if it was not selected. It then has no
+    // column.
     let result = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
     format_row(checks, [escape_file_name(file), ok_count, findings], |check| {
         result(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()

@@ -1,33 +1,33 @@
-//! Defines the result of a check.
+//! Defines the result of one check of the exam, the autograder for students' Python nodes.
 
 use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::StoryError;
 use crate::terminal::json::Json;
 
-/// The text after "ok", or an objection.
+/// On success, contains the description that the report prints after "ok".
 pub type CheckResult = Result<String, CheckError>;
 
-/// Why a check does not end with "ok".
+/// The reason why a check did not pass.
 #[derive(Debug)]
 pub enum CheckError {
     Fail(Box<CheckFailure>),
-    /// The check cannot be judged. The text says why.
+    /// The check could neither pass nor fail. Contains the reason.
     Inconclusive(String),
 }
 
-/// The node breaks a rule of the lab.
+/// A violation of one of the lab's rules by the student's node.
 #[derive(Debug)]
 pub struct CheckFailure {
-    /// Two lines: what the lab asks for, and a question that leads to the bug.
+    /// Two lines: the lab's requirement, and a hint in the form of a question.
     pub rule: &'static str,
-    /// What has happened.
+    /// A description of the incorrect behaviour.
     pub message: String,
     pub evidence: Vec<EvidenceLine>,
-    /// A story that shows it; empty if there is none. Usually its last line is a claim that does not hold, or the page
-    /// itself marks the broken rule.
+    /// The lines of a story (a script for `client play`) that reproduces the failure, or empty if there is none.
+    /// Usually its last line is an assertion that fails, or else the web page detects the violation itself.
     pub story: Vec<String>,
-    /// The run of this story for the page, if pages are saved.
+    /// The replay of the story as data for the web page. It is `Json::Null` unless `--save` is given.
     pub page: Json,
 }
 
@@ -52,7 +52,7 @@ impl From<StoryError> for CheckError {
 }
 
 impl Exchange {
-    /// The check cannot be judged, since the nodes have calls like this one.
+    /// Returns an inconclusive result that cites this call as one that the lab does not define.
     pub fn custom_call_error<T>(&self) -> Result<T, CheckError> {
         inconclusive(format!(
             "its nodes communicate in a way that the exam cannot trace: {self}; {}",
@@ -61,7 +61,7 @@ impl Exchange {
     }
 }
 
-/// Proof lines for the first four of these calls.
+/// Returns evidence lines for the first four calls.
 pub fn evidence_lines<'a>(calls: impl IntoIterator<Item = &'a Exchange>, remark: &'static str) -> Vec<EvidenceLine> {
     calls.into_iter().take(4).map(|call| call.evidence_line(remark)).collect()
 }

@@ -11,9 +11,10 @@ use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
-/// They have the form of the course's strings, with numbers that no file has as a constant.
+/// These have the format of the lab's strings, but with numbers that a student's file is unlikely to contain.
 const STRINGS: [&str; 2] = ["SET 7193", "ADD 4816"];
 
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_SEND_EACH_STRING: &str = "All running nodes keep the same log. The leader sends each string to all followers.
   The second string arrived right after the first. Does it replace the first at the leader before each follower has that one?";
 const RULE_FOLLOWER_STORES: &str = "All running nodes keep the same log. A follower stores each string that it gets.
@@ -23,6 +24,7 @@ const RULE_NO_OVERWRITE: &str = "All running nodes keep the same log. A follower
 const RULE_LEADER_STORES: &str = "All running nodes keep the same log. That includes the leader.
   Which line adds a committed string to the leader's own log? Can the next string replace it before that?";
 
+/// Appends two strings back to back, and checks that all three nodes store both.
 pub fn same_log(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     trial.wait_between_heartbeats()?;
@@ -37,13 +39,13 @@ pub fn same_log(world: &mut World) -> CheckResult {
         calls.push(call);
     }
     let mut holders_by_string = find_holders(&mut trial)?;
-    // A leader may send one string per heartbeat, and to one follower after the other.
+    // Wait once more: a leader may send only one string per heartbeat, and to one follower at a time.
     if holders_by_string.iter().any(|holders| holders.len() < ALL_NODES.len()) {
         holders_by_string = find_holders(&mut trial)?;
     }
     let [first_holders, second_holders] = holders_by_string;
-    // A node that stores strings in another form may still have the newest one in a variable. So only a node with the
-    // first string proves that this file stores them as text.
+    // A node that stores strings in encoded form may still have the latest string in a variable. So a node counts as
+    // storing strings as text only if it has the first string.
     let find_text_holder = |holders: &[NodeId]| holders.iter().copied().find(|node| first_holders.contains(node));
     for (call, holders) in calls.iter().zip([&first_holders, &second_holders]) {
         if let (Some(holder), Some(non_holder)) =
@@ -66,7 +68,7 @@ pub fn same_log(world: &mut World) -> CheckResult {
     }
 }
 
-/// Waits for some heartbeats. Returns the nodes that have the first string then, and those that have the second one.
+/// Waits for a few heartbeats. Returns, for each of [`STRINGS`], the nodes that store it.
 fn find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     trial.wait_for_replication()?;
     if let Some(node) = trial.exited_node() {
@@ -81,7 +83,8 @@ fn find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     Ok(holders_by_string)
 }
 
-/// Builds the failure for a string, sent in `lost_call`, that one node has and another lacks.
+/// Builds the failure for the string sent in `lost_call`, which `node_with` stores and `node_without` lacks.
+/// `has_second` is true if `node_without` stores the second of [`STRINGS`].
 fn fail_logs_differ(
     trial: &mut Trial,
     client_calls: &[Exchange],

@@ -1,5 +1,8 @@
-//! Checks that run a single student node. The exam simulates the other two nodes, which lets it choose the worst-case
-//! timing.
+//! Checks that run a single student node. The exam replaces the other two nodes with stubs, which lets it choose the
+//! worst-case timing.
+//!
+//! The checks are driven by the commands of a *story*, a script for `client play`. For example, `play 2 votes` makes
+//! node_2 a stub that grants its vote, and `see leader` is a *claim* (an assertion). Times are in virtual seconds.
 
 use raft_lab::types::NodeId;
 
@@ -13,13 +16,14 @@ use crate::exam::student::world::World;
 
 const STUB_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
 const PEERS_GRANT_VOTES: [&str; 2] = ["play 2 votes", "play 3 votes"];
-/// How many elections the node loses before it wins one.
+/// The number of elections that the node loses before it is allowed to win.
 const ELECTIONS_TO_LOSE: usize = 3;
-/// How many seconds before the next round of heartbeats the first string comes.
+/// In [`RoundPhase::BeforeFirst`], the string arrives this many seconds before the next round of heartbeats.
 const HEARTBEAT_LEAD_TIME: f64 = 0.03;
-/// How many times `timer` lets the leader's time pass until a message to another node is under way.
+/// The maximum number of `timer` commands that [`advance_to`] executes while it waits for a message to a follower.
 const MAX_TIMER_STEPS: usize = 5;
 
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_RETRY_ELECTION: &str = "An election that nobody wins is followed by another one, after a new random timeout.
   What restarts the election timer after a lost election?";
 const RULE_ONE_FOLLOWER_SUFFICES: &str =
@@ -28,6 +32,7 @@ const RULE_ONE_FOLLOWER_SUFFICES: &str =
 const RULE_MID_ROUND: &str = "The leader sends each committed string to all running followers.
   A string may arrive while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
 
+/// Checks that the node becomes the leader with two votes of three, but not with only its own.
 pub fn majority(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &PEERS_REFUSE_VOTES)?;
     let refused_requests = wait_for_vote_requests(&mut trial, 0.0)?;
@@ -44,7 +49,7 @@ pub fn majority(world: &mut World) -> CheckResult {
     }
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
-    // After one yes it need not ask the other node.
+    // One granted vote is a majority, so the node need not ask the other stub.
     let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
     if !trial.wait_for_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         ensure_standard_vote_replies(&mut trial)?;
@@ -52,7 +57,7 @@ pub fn majority(world: &mut World) -> CheckResult {
             format!("after a lost election, {STUDENT_NODE} starts no new one for {:.0} s", trial.election_limit());
         return trial.fail(RULE_RETRY_ELECTION, message, evidence_lines(&refused_requests[..2], ""), "see leader");
     }
-    // Some nodes count their votes only after some seconds.
+    // Some nodes wait a few seconds before they count their votes.
     if !trial.wait_until(ELECTION_LIMIT, |trial| trial.leaders() == [STUDENT_NODE])? {
         ensure_standard_vote_replies(&mut trial)?;
         let leader_line = trial.latest_is_leader_call(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
@@ -63,7 +68,7 @@ pub fn majority(world: &mut World) -> CheckResult {
     Ok("leads with two votes of three, not with one".to_string())
 }
 
-/// Starts a node that becomes the leader: both others vote for it, and accept its heartbeats.
+/// Starts the student's node and waits until it is the leader. Both stubs vote for it and accept its heartbeats.
 fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let mut trial = start_trial(world, &PEERS_GRANT_VOTES)?;
     let heartbeat_count =
@@ -77,8 +82,9 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     }
 }
 
+/// Checks that the client does not get True if both followers reject the string or are stopped.
 pub fn honest_answers(world: &mut World) -> CheckResult {
-    // A FAIL of one run counts even if the other one cannot be judged.
+    // A failure in one run counts even if the other run is inconclusive.
     match (check_followers_refusing(world), check_followers_stopped(world)) {
         (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
         (refused_result, stopped_result) => {
@@ -90,14 +96,15 @@ pub fn honest_answers(world: &mut World) -> CheckResult {
 fn check_followers_refusing(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
+    // A `full` stub rejects every string.
     trial.execute("play 2 full")?;
     trial.execute("play 3 full")?;
     let client_call = trial.append(STUDENT_NODE, TEST_STRING)?;
-    // This waits for the answers to heartbeats that are under way. They are refused, too.
+    // Wait for the replies to heartbeats that are still in flight. The stubs reject these too.
     trial.sleep(1.0)?;
     let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else { return Ok(()) };
     trial.ensure_string_visible(0.0, TEST_STRING)?;
-    // In some files heartbeat() never returns False, so a leader need not understand it.
+    // In some files `heartbeat()` never returns False, so the leader need not handle a rejection.
     match trial.rejects_heartbeat(STUDENT_NODE)? {
         true => trial.fail(violation.rule, violation.message, violation.evidence, ""),
         false => Ok(()),
@@ -107,7 +114,7 @@ fn check_followers_refusing(world: &mut World) -> Result<(), CheckError> {
 fn check_followers_stopped(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.execute("crash 2 3")?;
-    // The second string comes when the leader has noticed that its heartbeats fail.
+    // The second string is sent after the leader has had time to detect that its heartbeats fail.
     for text in [TEST_STRING, "ADD 1"] {
         let client_call = trial.append(STUDENT_NODE, text)?;
         if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
@@ -123,6 +130,7 @@ fn check_followers_stopped(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
+/// Checks that the client gets True while one follower is stopped.
 pub fn one_follower(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     trial.add_claim("see leader 1")?;
@@ -144,7 +152,7 @@ pub fn one_follower(world: &mut World) -> CheckResult {
     Ok("node_3 is stopped, node_2 accepts the string: True".to_string())
 }
 
-/// When a string comes in a round of two heartbeats.
+/// The moment at which a string arrives, relative to the two heartbeats of a round (one per follower).
 #[derive(Clone, Copy)]
 enum RoundPhase {
     BeforeFirst,
@@ -152,6 +160,7 @@ enum RoundPhase {
     AfterSecond,
 }
 
+/// Checks, for each [`RoundPhase`], that a string reaches both followers if the client gets True for it.
 pub fn mid_round(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     for (phase, text) in
@@ -162,7 +171,7 @@ pub fn mid_round(world: &mut World) -> CheckResult {
         match is_leader && advance_to(&mut trial, phase)? {
             true => {}
             false if text == "ADD 1" => return trial.inconclusive("no heartbeat arrives"),
-            // Another check judges a leader that a string has stopped.
+            // The leader stopped working after an earlier string. Another check reports that.
             false => break,
         }
         let client_call = trial.append(STUDENT_NODE, text)?;
@@ -186,7 +195,7 @@ pub fn mid_round(world: &mut World) -> CheckResult {
     Ok("a string in the middle of a heartbeat round reaches both, or gets no True".to_string())
 }
 
-/// Lets time pass until this moment of the next round. Returns whether it has come.
+/// Advances time to `phase` of the next heartbeat round. Returns false if the leader sends no heartbeat.
 fn advance_to(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> {
     trial.add_claim("see leader 1")?;
     if let RoundPhase::BeforeFirst = phase {
@@ -196,14 +205,14 @@ fn advance_to(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> 
         trial.sleep(remaining.max(0.0))?;
         return Ok(true);
     }
-    // `timer` lets the leader's own time pass until it calls another node. After a call that fails, no message is under
-    // way.
+    // `timer` advances the leader's clock until it calls another node. A failed call leaves no message in flight, so
+    // this may take several attempts.
     for _ in 0..MAX_TIMER_STEPS {
         let has_pending_message = |node: &NodeId| trial.world.in_flight.iter().any(|message| message.to == *node);
         match STUB_NODES.into_iter().find(has_pending_message) {
             None => trial.execute("timer 1")?,
             Some(follower) if let RoundPhase::AfterSecond = phase => {
-                // After the first answer, a leader that calls one node after the other calls the second one.
+                // A leader that calls its followers sequentially sends the second heartbeat after the first reply.
                 trial.execute(&format!("deliver 1->{}", follower.0))?;
                 trial.execute(&format!("deliver {}->1", follower.0))?;
                 return Ok(true);

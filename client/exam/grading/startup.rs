@@ -1,4 +1,4 @@
-//! Checks that the nodes start, and diagnoses common reasons why they do not.
+//! Checks that a student's nodes start, and diagnoses common reasons why they do not.
 
 use std::fs;
 use std::path::Path;
@@ -10,16 +10,18 @@ use crate::exam::student::history::{Caller, Exchange, NodeState};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
 use crate::exam::student::world::World;
 
-/// How many seconds a node may take until it serves, by its own clock.
+/// The time that a node may take to start serving, in seconds on its own virtual clock.
 const STARTUP_TIMEOUT: f64 = 15.0;
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_ONE_FILE: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
 const RULE_ACCEPT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
 
+/// Checks that each node starts and replies to `is_leader()`.
 pub fn starts(world: &mut World) -> CheckResult {
-    // If a student's folder has no Python file, `submissions` lists the folder itself.
+    // If a student's directory has no Python file, `submissions` lists the directory itself.
     if world.file.is_dir() {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
     }
@@ -28,8 +30,8 @@ pub fn starts(world: &mut World) -> CheckResult {
     }
     let hint = startup_hint(world, "");
     match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {
-        // A file that is no node may do something that the held world does not allow. Then the hint is the better
-        // reason.
+        // A file that is not a node may do something that virtual time does not support, which makes the result
+        // inconclusive. The hint is then the better explanation.
         (Err(CheckError::Inconclusive(_)), Some(message)) => {
             fail(RULE_SERVE_ON_PORT, message, Vec::new(), vec!["lab 3".to_string()])
         }
@@ -37,7 +39,8 @@ pub fn starts(world: &mut World) -> CheckResult {
     }
 }
 
-/// Starts three nodes, carries out these lines of a story, and waits until the running nodes serve.
+/// Starts three nodes, executes the setup commands in `lines` (such as `crash 3`), and waits until the running nodes
+/// serve.
 pub fn start_trial<'a>(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
     let mut trial = Trial::start(world, lines)?;
     match wait_until_serving(&mut trial) {
@@ -78,7 +81,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     };
     let exception = trial.last_exception(|source| source == node);
     let hint = startup_hint(trial.world, exception.as_ref().map_or("", |line| &line.text));
-    // The last line of a node may say why it has ended. That of a running node is about something else.
+    // The last output line may explain why a node exited. For a running node, it is unrelated to the failure.
     let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
     let evidence =
         last_request.map(|call| call.evidence_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
@@ -86,7 +89,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     trial.fail(rule, message, evidence.collect(), "see leader")
 }
 
-/// Why the file does not run, if the file itself or the printed exception shows it.
+/// Returns the reason why the file does not run, if its source code or the printed `exception` reveals it.
 fn startup_hint(world: &World, exception: &str) -> Option<String> {
     let text = fs::read(&world.file).ok()?;
     let (text, exception) = (String::from_utf8_lossy(&text), exception.split_once(" prints: ").unwrap_or_default().1);
@@ -107,7 +110,7 @@ fn startup_hint(world: &World, exception: &str) -> Option<String> {
     }
 }
 
-/// The name in `FileNotFoundError (line 3): [Errno 2] No such file or directory: 'folder/name'`.
+/// Extracts `name` from `FileNotFoundError (line 3): [Errno 2] No such file or directory: 'dir/name'`.
 fn missing_file(exception: &str) -> Option<String> {
     let path = exception.strip_prefix("FileNotFoundError")?.split('\'').nth(1)?;
     Some(Path::new(path).file_name()?.to_str()?.to_string())

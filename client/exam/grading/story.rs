@@ -1,4 +1,5 @@
-//! Shrinks the story that reproduces a failed check, and replays it to build a saved page.
+//! Shrinks the story that reproduces a failed check, and replays it to build the web page for `--save`. A *story* is a
+//! script of commands such as `crash 1`, and a *claim* is an assertion in it (`see …` or `never …`).
 
 use std::time::Instant;
 
@@ -11,15 +12,16 @@ use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
-/// Deletes lines that the story does not need to show the FAIL, until this time.
+/// Removes lines that the story does not need to reproduce the failure. Works from the end, and stops at `deadline`.
 pub fn shorten(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: Instant) {
     let Some(last_line) = failure.story.last().filter(|last_line| !last_line.starts_with('#')) else { return };
-    // If the story ends with a claim, the last command and the time after it stay, because the claim is about them.
+    // If the story ends with a claim, keep the last command and the `run` lines after it, because the claim refers to
+    // them.
     let is_command = |line: &String| !is_claim(line) && !line.starts_with("run ");
     let mut end =
         failure.story.iter().rposition(is_command).filter(|_| is_claim(last_line)).unwrap_or(failure.story.len());
     while end > 1 && Instant::now() < deadline {
-        // First tries to delete all lines since the previous claim, and then only the last of them.
+        // Try to remove all lines since the previous claim. If that fails, try to remove only the last of them.
         let segment_start = failure.story[..end].iter().rposition(|line| is_claim(line)).map_or(1, |index| index + 1);
         if segment_start == end {
             end -= 1;
@@ -28,7 +30,7 @@ pub fn shorten(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline:
         let story_without = |start: usize| [&failure.story[..start], &failure.story[end..]].concat();
         let cut_starts = if segment_start == end - 1 { vec![segment_start] } else { vec![segment_start, end - 1] };
         let shorter = cut_starts.into_iter().map(story_without).find(|story| {
-            // If a node does not start again, a claim about it fails for another reason.
+            // Keep all restarts: a claim about a node that stays down would fail for the wrong reason.
             count_restarts(story) == count_restarts(&failure.story) && reproduces(player, story, failure)
         });
         end = shorter.as_ref().map_or(end - 1, |story| end - (failure.story.len() - story.len()));
@@ -45,7 +47,8 @@ fn is_claim(line: &str) -> bool {
     line.starts_with("see ") || line.starts_with("never ")
 }
 
-/// Whether this story still shows the FAIL: the page marks the broken rule, or only the last claim does not hold.
+/// Returns true if the story still reproduces the failure: either the same violation is detected, or only the last
+/// claim fails.
 fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailure) -> bool {
     player.run_story(&story.join("\n"));
     let run = &player.run;
@@ -61,13 +64,14 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
     }
 }
 
-/// The run of the story for a saved page, with the broken rule.
+/// Replays the story, and returns its lines and the violation as JSON for a saved page.
 pub fn page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
     player.run_story(&failure.story.join("\n"));
     let lines: Vec<Json> = player.run.lines.iter().filter_map(|(_, line)| line.data()).collect();
     let mut violations: Vec<Json> = player.run.violations().iter().map(|(_, json)| json.clone()).collect();
     if let (true, Some(last_line)) = (violations.is_empty(), failure.story.last()) {
-        // The page marks nothing by itself, so the last claim is marked.
+        // The replay detected no violation, so highlight the last claim instead. Story lines belong to no node, hence
+        // `NodeId(0)`.
         let page_writer = &player.world().page_writer;
         let (at, lane, text) = (page_writer.last_line_time.as_secs_f64(), NodeId(0), format!("story {last_line}"));
         let line = EvidenceLine { at, text: String::new(), remark: "", line: Some(LineRef { lane, at, text }) };

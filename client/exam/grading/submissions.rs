@@ -11,18 +11,18 @@ use crate::terminal::container;
 use crate::terminal::options::is_python;
 use crate::terminal::output::Failure;
 
-/// Each node defines this method. A student's other files do not contain its name.
+/// Every node defines this method, so its name distinguishes the node from a student's other files.
 const NODE_MARKER: &[u8] = b"request_vote";
-/// Folders with files that no student has written.
+/// Directories that contain only generated or installed files.
 const IGNORED_DIRS: [&str; 3] = ["__pycache__", "__MACOSX", "site-packages"];
-/// How many files a message names.
+/// The maximum number of file names in a message.
 const MAX_LISTED_FILES: usize = 5;
 
 #[derive(Default)]
 pub struct Submissions {
-    /// The files to judge. If a student's folder has no Python file, the folder itself is here.
+    /// The files to grade. If a student's directory has no Python file, the directory itself is listed.
     pub files: Vec<PathBuf>,
-    /// A message for a file if others beside it are not judged.
+    /// Notices about skipped files and directories, keyed by the graded file whose report shows the notice.
     skip_notices: BTreeMap<PathBuf, String>,
 }
 
@@ -41,8 +41,8 @@ impl Submissions {
         self.files.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
     }
 
-    /// Adds this file, or all Python files and zip archives in this folder. If it has no `.py`, each folder in it is a
-    /// student's, too.
+    /// Adds a file, or all Python files and zip archives in a directory. If the directory has no `.py` file, each
+    /// subdirectory is also added as one student's submission.
     fn add(&mut self, name: &str) -> Result<(), Failure> {
         let path = Path::new(name);
         if !fs::metadata(path).map_err(|error| read_error(path, &error))?.is_dir() {
@@ -69,18 +69,18 @@ impl Submissions {
         files.into_iter().try_for_each(|file| self.add_file(file))
     }
 
-    /// Adds a file. It is an error here if the file cannot be read: the check `starts` would blame the node.
+    /// Adds a file. An unreadable file is an error here, because the check `starts` would otherwise blame the student.
     fn add_file(&mut self, file: PathBuf) -> Result<(), Failure> {
         File::open(&file).map_err(|error| read_error(&file, &error))?;
         self.files.push(file);
         Ok(())
     }
 
-    /// Adds the nodes in a student's folder, at any depth.
+    /// Adds the node files in a student's directory, searching recursively.
     fn add_student(&mut self, dir: PathBuf) -> Result<(), Failure> {
         let mut files = Vec::new();
         DirListing::read(&dir)?.add_python_files(&mut files)?;
-        // A file in a virtual environment counts only if there is no other one.
+        // Files in a virtual environment count only if there are no other files.
         let is_in_venv = |file: &PathBuf| file.parent().is_some_and(|dir| dir.ends_with("venv"));
         if !files.iter().all(is_in_venv) {
             files.retain(|file| !is_in_venv(file));
@@ -104,13 +104,13 @@ impl Submissions {
         Ok(())
     }
 
-    /// A line for the report on this file if others beside it are not judged.
+    /// Returns the report line about skipped files next to `file`, or an empty string.
     pub fn skip_notice(&self, file: &Path) -> String {
         self.skip_notices.get(file).map_or(String::new(), |notice| format!("{notice}\n"))
     }
 }
 
-/// The content of a folder, in the order of the names, without hidden files and without links to folders.
+/// The entries of a directory, sorted by name. Hidden entries and symbolic links to directories are omitted.
 struct DirListing {
     files: Vec<PathBuf>,
     dirs: Vec<PathBuf>,
@@ -134,14 +134,14 @@ impl DirListing {
         }
         files.sort();
         dirs.sort();
-        // In the folder of a virtual environment, only its files can be the student's, not its folders.
+        // A student may keep files at the top level of a virtual environment, but not in its subdirectories.
         if path.ends_with("venv") || files.iter().any(|file| file.ends_with("pyvenv.cfg")) {
             dirs.clear();
         }
         Ok(DirListing { files, dirs })
     }
 
-    /// Adds the Python files in this folder, at any depth.
+    /// Adds the Python files in this directory to `files`, searching recursively.
     fn add_python_files(self, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
         files.extend(self.files.into_iter().filter(|file| is_python(file)));
         self.dirs.iter().try_for_each(|dir| DirListing::read(dir)?.add_python_files(files))
@@ -152,7 +152,7 @@ pub fn is_zip(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("zip"))
 }
 
-/// The first of these files, with paths from this folder.
+/// Lists up to [`MAX_LISTED_FILES`] of the files, with paths relative to `dir`.
 fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     let name = |file: &PathBuf| file.strip_prefix(dir).unwrap_or(file).display().to_string();
     let list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");

@@ -1,4 +1,7 @@
 //! Checks that run a student's file as a three-node cluster, including the four scenarios that the lab requires.
+//!
+//! Each check records its steps as a *story*, a script that `client play` can replay. A *claim* is an assertion in a
+//! story, such as `see leader`. Times are in virtual seconds since the start of the story.
 
 use std::ops::Range;
 
@@ -14,10 +17,11 @@ use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::world::World;
 
-/// The lab's election timeouts and times between heartbeats, in seconds, with some margin for the calls.
+/// The lab's ranges for the election timeout and the heartbeat interval, with a margin for the duration of calls.
 const ELECTION_TIMEOUT_RANGE: Range<f64> = 5.5..11.0;
 const HEARTBEAT_RANGE: Range<f64> = 1.5..5.5;
 
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
   Follow one node's output: does its timer fire, does it ask for votes, and what does it do with the answers?";
 const RULE_ONE_LEADER: &str = "There is one leader. A leader that learns of another leader becomes a follower.
@@ -66,7 +70,7 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
     trial.fail(rule, message, election_evidence(trial), "see leader")
 }
 
-/// Checks that this node still leads, and alone.
+/// Checks that `leader` is still the only leader.
 fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Result<(), CheckError> {
     let current_leader = expect_leader(trial, RULE_STABLE_LEADER, situation)?;
     if current_leader != leader {
@@ -79,7 +83,7 @@ fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Res
     trial.add_claim(&format!("see leader {}", leader.0))
 }
 
-/// A proof of the last vote requests, and of each node's answer to is_leader().
+/// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
     let votes = trial.calls_since(0.0, Exchange::is_vote_request);
     let is_leader_lines =
@@ -90,7 +94,8 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
         .collect()
 }
 
-/// Starts the nodes, and waits for a leader. Only the typical run fails if there is none.
+/// Starts the nodes, executes the story `lines`, and waits for a leader. If none is elected, the result is
+/// inconclusive, because [`typical_run`] reports that failure.
 pub fn start_with_leader<'a>(world: &'a mut World, lines: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
     let mut trial = start_trial(world, lines)?;
     let Some(leader) = trial.wait_for_leader()? else {
@@ -140,7 +145,8 @@ fn expect_append(
     trial.fail(rule, message, evidence, &format!("{ok_claim}\nsee {}: \"{text}\"", missing_node.0))
 }
 
-/// Fails if a follower got the string and then raised an exception: its leader cannot know that it has the string.
+/// Fails if a follower received the string and then raised an exception, which leaves the leader without an
+/// acknowledgement.
 fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), CheckError> {
     let calls = trial.calls_since(since, |call| call.is_heartbeat() && call.carries(text));
     let Some((call, message)) = calls.iter().find_map(|call| Some((call, call.exception_message()?))) else {
@@ -150,6 +156,7 @@ fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), 
     trial.fail(RULE_RETURN_VALUE, message, evidence, "")
 }
 
+/// Checks that the nodes elect one leader, and that two strings reach both followers.
 pub fn typical_run(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &[])?;
     let leader = expect_leader(&mut trial, RULE_ELECT, "three nodes run")?;
@@ -163,7 +170,7 @@ pub fn typical_run(world: &mut World) -> CheckResult {
     Ok(format!("{leader} leads after {elapsed:.1} s{timing}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
-/// A remark on timeouts that differ from the lab's. They are allowed.
+/// Returns a remark on timeouts that differ from the lab's, or an empty string. Such timeouts are allowed.
 fn timing_remark(trial: &Trial) -> String {
     let timeout = trial.first_election_time().filter(|seconds| !ELECTION_TIMEOUT_RANGE.contains(seconds));
     let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the lab's 6 to 10 s"));
@@ -173,6 +180,7 @@ fn timing_remark(trial: &Trial) -> String {
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }
 
+/// Checks that the leader continues while a follower is stopped, and that the follower rejoins.
 pub fn dead_follower(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let Some(follower) = trial.other_nodes(leader).first().copied() else {
@@ -190,6 +198,7 @@ pub fn dead_follower(world: &mut World) -> CheckResult {
     Ok(format!("{leader} continues without {follower}, which rejoins after its restart"))
 }
 
+/// Checks that another node takes over from a stopped leader, and that the old leader rejoins.
 pub fn dead_leader(world: &mut World) -> CheckResult {
     let (mut trial, old_leader) = start_with_leader(world, &[])?;
     trial.wait_for_replication()?;
@@ -205,7 +214,7 @@ pub fn dead_leader(world: &mut World) -> CheckResult {
     Ok(format!("{new_leader} leads {elapsed:.1} s after {old_leader} died; {old_leader} rejoins as a follower"))
 }
 
-/// Starts a stopped node. Then one node must lead, and a string must reach all others.
+/// Restarts a stopped node. Then checks that there is exactly one leader, and that a string reaches all followers.
 fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     trial.wait_for_replication()?;
     trial.execute(&format!("restart {}", node.0))?;
@@ -217,13 +226,13 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
 
 /// After a split vote, elections may take this many times [`Trial::election_limit`].
 const SPLIT_VOTE_LIMIT_FACTOR: f64 = 2.5;
-/// After this many seconds without a vote request the elections have ended.
+/// The elections are considered over after this many seconds without a vote request.
 const QUIET_PERIOD: f64 = 10.0;
-/// How many steps [`make_candidate`] may take until the node's first vote request: in each, time passes or a message
-/// arrives.
+/// The maximum number of steps in [`make_candidate`]. Each step advances the node's clock or delivers a message.
 const MAX_CANDIDATE_STEPS: usize = 10;
 
-/// Two nodes become candidates before either hears of the other. The third one votes for nobody.
+/// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub that
+/// denies all votes.
 pub fn split_vote(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &["play 2 refuses"])?;
     for node in [NodeId(1), NodeId(3)] {
@@ -280,7 +289,7 @@ pub fn split_vote(world: &mut World) -> CheckResult {
     Ok(format!("two candidates in term {term}; {leader} leads from term {last_term}"))
 }
 
-/// The last vote that a candidate has got from another node, if no node has ever led.
+/// Returns the last vote request that was granted, provided that no node has ever become the leader.
 fn ignored_winning_vote<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
     let shows_leadership =
         |call: &Exchange| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
@@ -288,7 +297,7 @@ fn ignored_winning_vote<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
     trial.calls_since(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
 }
 
-/// Lets the node's own time pass until it asks for a vote. Its earlier calls are answered.
+/// Advances the node's clock until it requests a vote. Messages other than vote requests are delivered on the way.
 fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
         if !trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
@@ -302,7 +311,8 @@ fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// A claim for the end of a FAIL's story, where it does not hold: it says that the newest vote request never came.
+/// Returns the final claim for the story of a failed check. It asserts that the last vote request was never sent, so it
+/// fails on replay.
 fn no_election_claim(trial: &Trial) -> String {
     let last_request = trial
         .calls_since(0.0, Exchange::is_vote_request)
@@ -311,10 +321,11 @@ fn no_election_claim(trial: &Trial) -> String {
     last_request.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
 }
 
-/// This many heartbeats since the last vote request prove that the leader goes on sending them.
+/// This many heartbeats since the last vote request show that the leader keeps sending them.
 const MIN_HEARTBEATS: usize = 3;
 
-/// First node_1 runs alone and asks for votes, until another node is back. Then two nodes run, and one of them leads.
+/// Checks that a node keeps working after calls to stopped nodes. In the first run, node_1 is alone and must win an
+/// election once node_2 returns. In the second run, node_3 is stopped and the leader must keep sending heartbeats.
 pub fn survives(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &["crash 2 3"])?;
     if !trial.wait_for_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
@@ -339,8 +350,8 @@ pub fn survives(world: &mut World) -> CheckResult {
         return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
     }
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
-    // The leader's thread may end with an exception when it calls the stopped node. It may have sent one heartbeat
-    // before.
+    // The leader's thread may die from an exception when it calls the stopped node. It may have sent one heartbeat
+    // before that, so a single heartbeat is not enough.
     let heartbeat_count = |trial: &Trial| {
         let calls = trial.calls_since(0.0, |_| true);
         calls
@@ -348,7 +359,7 @@ pub fn survives(world: &mut World) -> CheckResult {
             .next()
             .map_or(0, |recent_calls| recent_calls.iter().filter(|call| call.is_heartbeat()).count())
     };
-    // Some files send heartbeats in a way that the exam cannot see.
+    // Some files send heartbeats in a way that the exam cannot trace.
     if !trial.wait_for_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
         && trial.world.history.untraceable_warning.is_none()
     {
@@ -360,7 +371,8 @@ pub fn survives(world: &mut World) -> CheckResult {
     Ok("keeps running after calls to stopped nodes".to_string())
 }
 
-/// This is a note: by the template, the votes of all nodes that answer may be enough.
+/// Checks that a node does not become the leader while both others are stopped. A failure does not count, because the
+/// lab's template allows a candidate to count only the nodes that reply.
 pub fn alone(world: &mut World) -> CheckResult {
     let mut trial = start_trial(world, &["crash 2 3"])?;
     if trial.wait_until(ELECTION_LIMIT, |trial| !trial.leaders().is_empty())? {
@@ -370,9 +382,9 @@ pub fn alone(world: &mut World) -> CheckResult {
     Ok("does not lead alone".to_string())
 }
 
-/// The nodes print a line near each kind of event. Any words will do.
+/// Checks that the nodes print a line for each kind of event. The wording does not matter.
 pub fn output(world: &mut World) -> CheckResult {
-    // First the node only votes, and loses an election. So no other event explains its lines.
+    // In the first run, node_1 only votes and loses an election, so no other event can account for its output.
     let mut trial = start_trial(world, &["play 2 refuses", "play 3 refuses"])?;
     let vote_call = trial.request_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
@@ -420,7 +432,7 @@ pub fn output(world: &mut World) -> CheckResult {
     result
 }
 
-/// Whether this node prints a line near this time.
+/// Returns true if the node printed a line between 0.5 s before and 1.5 s after `at`.
 fn printed_near(trial: &Trial, node: NodeId, at: f64) -> bool {
     trial.has_printed(|source, printed_at, _| source == node && (at - 0.5..at + 1.5).contains(&printed_at))
 }

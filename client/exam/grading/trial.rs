@@ -1,5 +1,6 @@
-//! Drives the nodes during one check, and builds the failure report. Each step is recorded as a line of a story, so
-//! that `client play` can replay the check.
+//! Drives a student's nodes during one check of the exam, and builds the failure report. Each step is recorded as a
+//! line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a story. Times are in
+//! virtual seconds since the start of the story.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,27 +16,27 @@ use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::{Limits, StoryError, World};
 
-/// How many seconds three nodes may take to elect a leader: three of the lab's longest timeouts.
+/// The time that three nodes may take to elect a leader: three times the lab's longest election timeout.
 pub const ELECTION_LIMIT: f64 = 30.0;
-/// How many seconds may pass before the first election. The lab says 10, but a longer timeout is allowed.
+/// The maximum time until the first election. The lab specifies 10 s, but a longer timeout is allowed.
 const FIRST_ELECTION_LIMIT: f64 = 45.0;
-/// The lab's time between two heartbeats, in seconds.
+/// The heartbeat interval that the lab specifies.
 const LAB_HEARTBEAT_INTERVAL: f64 = 2.0;
-/// The string that each node must print.
+/// The default string that checks append to the log.
 pub const TEST_STRING: &str = "SET 5";
 
-/// Three new nodes, and the story of what a check does with them.
+/// One run of three freshly started nodes, together with the story that reproduces it.
 pub struct Trial<'a> {
     pub world: &'a mut World,
     story: Vec<String>,
-    /// The story is complete up to this step of 10 ms.
+    /// The round (a 10 ms step of virtual time) up to which the story records the elapsed time.
     recorded_round: u64,
-    /// The nodes that the story has stopped, or whose answers it gives itself (`play 2 refuses`).
+    /// The nodes that the story has stopped, or replaced with a stub (as `play 2 refuses` does).
     inactive_nodes: BTreeSet<NodeId>,
 }
 
 impl<'a> Trial<'a> {
-    /// Starts three nodes, and carries out these lines of a story.
+    /// Starts three nodes, and executes the story commands in `lines`.
     pub fn start(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
         world.clear();
         world.limits = Limits::EXAM;
@@ -45,9 +46,10 @@ impl<'a> Trial<'a> {
         Ok(trial)
     }
 
-    /// Carries out this line of a story.
+    /// Executes a story command, and records it.
     pub fn execute(&mut self, line: &str) -> Result<(), CheckError> {
         self.record_elapsed()?;
+        // The parser expects a cluster size of 0 for the first command, `lab 3`.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
         let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
         match &instruction {
@@ -63,7 +65,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Adds the time since the last line to the story, like `run 2s`.
+    /// Records the time since the last line as a command such as `run 2s`.
     fn record_elapsed(&mut self) -> Result<(), CheckError> {
         let elapsed = self.world.elapsed_since(self.recorded_round);
         self.recorded_round = self.world.round();
@@ -75,8 +77,8 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Does something that the story does not show. If time passes in it, only a FAIL may follow: the story does not
-    /// match the run any more.
+    /// Runs `action` without recording it in the story. If time passes during the action, the story no longer matches
+    /// the run, so the check may only report a failure afterwards.
     pub fn without_recording(
         &mut self,
         action: impl Fn(&mut Trial) -> Result<(), CheckError>,
@@ -89,8 +91,7 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Adds a claim that holds now. Later `story::shorten` deletes lines of a FAIL's story: it must keep this claim
-    /// true.
+    /// Records a claim that currently holds. `story::shorten` keeps it true when it removes lines from the story.
     pub fn add_claim(&mut self, claim: &str) -> Result<(), CheckError> {
         self.record_elapsed()?;
         self.story.push(claim.to_string());
@@ -105,12 +106,12 @@ impl<'a> Trial<'a> {
         self.wait_until(seconds, |_| false).map(drop)
     }
 
-    /// Waits until the condition holds, but not longer than this. Returns whether it holds.
+    /// Waits up to `seconds` for the condition to hold. Returns false on timeout.
     pub fn wait_until(&mut self, seconds: f64, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let end_round = self.world.round_after(seconds);
         while !condition(self) {
             let has_time_left = self.world.advance(end_round)?;
-            // A node may print a text without an end of line.
+            // A node may print text without a trailing newline.
             ALL_NODES.into_iter().for_each(|node| self.world.flush_output(node));
             if !has_time_left {
                 return Ok(condition(self));
@@ -119,7 +120,7 @@ impl<'a> Trial<'a> {
         Ok(true)
     }
 
-    /// Waits until the condition holds, but not longer than elections may take. Returns whether it holds.
+    /// Waits up to [`Self::election_limit`] for the condition to hold. Returns false on timeout.
     pub fn wait_for_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let started_at = self.now();
         while !self.wait_until(1.0, &condition)? {
@@ -130,26 +131,27 @@ impl<'a> Trial<'a> {
         Ok(true)
     }
 
-    /// The time of the first vote request, by the clock of its node.
+    /// Returns the time of the first vote request, measured on the candidate's clock.
     pub fn first_election_time(&self) -> Option<f64> {
         let votes = self.calls_since(0.0, Exchange::is_vote_request);
         let times = votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
         times.min_by(f64::total_cmp)
     }
 
-    /// How long elections may take: three of the lab's longest timeouts, or of the nodes' own if these are longer.
+    /// Returns the time allowed for electing a leader: three election timeouts, using the lab's longest timeout or the
+    /// observed one, whichever is longer.
     pub fn election_limit(&self) -> f64 {
         self.first_election_time()
             .map_or(FIRST_ELECTION_LIMIT, |timeout| (3.0 * timeout).clamp(ELECTION_LIMIT, 3.0 * FIRST_ELECTION_LIMIT))
     }
 
-    /// Appends a string as the course's client does.
+    /// Appends a string as the lab's client does, and waits for the reply.
     pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         self.execute(&format!("append {} {}", node.0, quote(text)))?;
         self.wait_for_response(ELECTION_LIMIT)
     }
 
-    /// Appends a string, and tries again up to three times: the lab lets a node answer False for a moment.
+    /// Appends a string with up to three retries, because the lab allows a node to return False temporarily.
     pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         let started_at = self.now();
         for _ in 0..3 {
@@ -161,7 +163,7 @@ impl<'a> Trial<'a> {
         }
         let last_call = self.append(node, text)?;
         if !last_call.is_truthy() {
-            // The story must show that no answer comes later.
+            // The story must show that no reply arrives later.
             self.sleep(ELECTION_LIMIT)?;
         }
         Ok(last_call)
@@ -172,13 +174,15 @@ impl<'a> Trial<'a> {
         self.wait_for_response(10.0)
     }
 
-    /// Whether this leader refuses the heartbeat of another one. In some files heartbeat() always returns True.
+    /// Returns true if `node`, a leader, rejects another leader's heartbeat. In some files `heartbeat()` always returns
+    /// True.
     pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
         Ok(!self.wait_for_response(ELECTION_LIMIT)?.is_accepted())
     }
 
-    /// Waits for the answer to the newest call of the client or the examiner, but not longer than this.
+    /// Waits up to `timeout` for the reply to the latest call from the client or the exam, ignoring `is_leader()`
+    /// polls.
     fn wait_for_response(&mut self, timeout: f64) -> Result<Exchange, CheckError> {
         let is_external_call =
             |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
@@ -187,6 +191,7 @@ impl<'a> Trial<'a> {
         Ok(self.world.history.calls[index].clone())
     }
 
+    /// Returns the node's latest answered `is_leader()` call, if the reply is still valid.
     pub fn latest_is_leader_call(&self, node: NodeId) -> Option<&Exchange> {
         self.world.history.latest_is_leader_call(node, self.now())
     }
@@ -195,13 +200,14 @@ impl<'a> Trial<'a> {
         self.world.leaders()
     }
 
-    /// Waits until exactly one node leads.
+    /// Waits until there is exactly one leader. Returns `None` on timeout.
     pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
         let found = self.wait_for_election(|trial| trial.leaders().len() == 1)?;
         Ok(self.leaders().first().copied().filter(|_| found))
     }
 
-    /// The nodes that the story has not stopped. One may have ended by itself.
+    /// Returns the nodes that the story has neither stopped nor replaced with a stub. This includes nodes that have
+    /// exited on their own.
     pub fn active_nodes(&self) -> Vec<NodeId> {
         ALL_NODES.into_iter().filter(|node| !self.inactive_nodes.contains(node)).collect()
     }
@@ -215,31 +221,31 @@ impl<'a> Trial<'a> {
         self.active_nodes().into_iter().filter(|other| *other != node).collect()
     }
 
-    /// The calls between two nodes since this time that meet the condition.
+    /// Returns the calls between nodes that started at or after `since` and satisfy `predicate`.
     pub fn calls_since(&self, since: f64, predicate: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
         self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
-    /// An upper bound for the time between two heartbeats, in seconds. After only a few heartbeats it is at least 5 s,
-    /// the longest time in the lab's templates, because a new string can bring a heartbeat early.
+    /// Returns an upper bound for the heartbeat interval. A new string can trigger an early heartbeat, so with few
+    /// measurements the result is at least 5 s, the longest interval in the lab's templates.
     pub fn heartbeat_interval(&self) -> f64 {
         let longest = self.longest_heartbeat_gap().unwrap_or_default();
         if self.heartbeat_gaps().len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION_LIMIT / 2.0)
     }
 
-    /// The longest of the last ten times between two heartbeats.
+    /// Returns the longest of the last ten intervals between heartbeats.
     pub fn longest_heartbeat_gap(&self) -> Option<f64> {
         self.heartbeat_gaps().into_iter().rev().take(10).reduce(f64::max)
     }
 
-    /// The times between heartbeats to the same node in the last 40 s.
+    /// Returns the intervals between consecutive heartbeats to the same node in the last 40 s.
     pub fn heartbeat_gaps(&self) -> Vec<f64> {
         let mut last_heartbeat_at = BTreeMap::new();
         let gap = |call: &Exchange| Some(call.at - last_heartbeat_at.insert((call.caller(), call.to), call.at)?);
         self.calls_since(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
-    /// Waits until no string is on its way. The lab promises that no node stops before that.
+    /// Waits long enough for pending strings to be replicated. The lab guarantees that no node is stopped before then.
     pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
         self.sleep(2.0 * self.heartbeat_interval() + 1.0)
     }
@@ -255,9 +261,10 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Whether the last round of heartbeats is over, and the next one is not due soon. This needs a measured interval:
-    /// with one that is too long, the moment may be just before the next round. A gap may be too long because its
-    /// follower was stopped, so the lab's interval is the limit.
+    /// Returns true if the last round of heartbeats is over and the next round is not imminent.
+    ///
+    /// This needs a measured interval, because an overestimate could select a moment just before the next round. A
+    /// stopped follower can inflate the measurement, so it is capped at the lab's interval.
     fn is_between_heartbeats(&self) -> bool {
         let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(LAB_HEARTBEAT_INTERVAL)) else {
             return false;
@@ -266,14 +273,14 @@ impl<'a> Trial<'a> {
         last_heartbeat.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
-    /// Ends the check without a verdict if no call since then shows this string, but a call that the lab does not have
-    /// may contain it in another form.
+    /// Makes the check inconclusive if no call since `since` contains `text` literally, but a custom call (one that the
+    /// lab does not define) might contain it in encoded form.
     pub fn ensure_string_visible(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.ensure_traceable()?;
         self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)
     }
 
-    /// Ends the check without a verdict if the nodes talk in a way that cannot be seen or answered.
+    /// Makes the check inconclusive if the nodes communicate in a way that the exam cannot trace or reply to.
     fn ensure_traceable(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         let is_to_stub = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
@@ -281,21 +288,20 @@ impl<'a> Trial<'a> {
             _ if history.untraceable_warning.is_some() => {
                 inconclusive(history.untraceable_warning.clone().unwrap_or_default())
             }
-            // The node calls a method that is not the lab's. The story plays the called node, and has no answer to
-            // that.
+            // The node called a stub with a method that the lab does not define, so the stub has no valid reply.
             Some(call) => call.custom_call_error(),
             None => Ok(()),
         }
     }
 
-    /// The check cannot be judged for this reason. If the calls cannot be followed at all, that is the reason.
+    /// Returns an inconclusive result. Untraceable communication takes precedence over `reason`.
     pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
         self.ensure_traceable()?;
         inconclusive(reason)
     }
 
-    /// The check fails. Its story ends with these claims, one per line. The last one does not hold. Leave `claims`
-    /// empty if `rules.rs` sees the broken rule: then the page marks it.
+    /// Returns a failure whose story ends with `claims`, one per line. The last claim must fail. Leave `claims` empty
+    /// if `rules.rs` detects the violation, because the web page then highlights it.
     pub fn fail<T>(
         &mut self,
         rule: &'static str,
@@ -317,7 +323,7 @@ impl<'a> Trial<'a> {
         fail(rule, message, evidence, self.story.iter().cloned().chain(claims).collect())
     }
 
-    /// Whether a line was printed that meets the condition on its node, its time and its text.
+    /// Returns true if any output line satisfies `predicate`, which receives the node, the time and the text.
     pub fn has_printed(&self, predicate: impl Fn(NodeId, f64, &str) -> bool) -> bool {
         self.world.history.events.iter().any(|(at, event)| match event {
             RunEvent::Printed(node, text) => predicate(*node, *at, text),
@@ -329,7 +335,7 @@ impl<'a> Trial<'a> {
         self.story.clone()
     }
 
-    /// The last exception of these nodes.
+    /// Returns the last exception printed by a node that satisfies `filter`.
     pub fn last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
         self.find_last_output(|event| match event {
             RunEvent::Raised(node, exception) if filter(*node) => Some((*node, exception.text.clone())),
@@ -337,7 +343,6 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// The last line that this node has printed.
     pub fn last_printed_line(&self, target: NodeId) -> Option<EvidenceLine> {
         self.find_last_output(|event| match event {
             RunEvent::Printed(node, text) if *node == target => Some((*node, text.clone())),

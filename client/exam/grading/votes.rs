@@ -1,4 +1,5 @@
-//! Checks how a student's node responds to vote requests.
+//! Checks how a student's node responds to vote requests. Strings such as `play 2 refuses` (make node_2 a stub that
+//! denies its vote) and `see 1: …` (an assertion) are lines of a *story*, a script that `client play` can replay.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -9,22 +10,23 @@ use super::trial::{ELECTION_LIMIT, Trial};
 use crate::exam::student::history::Exchange;
 use crate::exam::student::world::World;
 
-/// The student's node, if the exam answers for the two others.
+/// The node that runs the student's file when the other two nodes are stubs.
 pub const STUDENT_NODE: NodeId = NodeId(1);
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
-/// So many heartbeats come between an election and the next vote request: two for each follower.
+/// The number of heartbeats to wait for between an election and the exam's vote request: two per follower.
 const HEARTBEATS_TO_AWAIT: usize = 4;
 
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
   What does request_vote() do with its stored vote when it sees a newer term?";
 const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
-/// Asks for a vote. If the answer is a text or a list, for instance, the check cannot be judged.
+/// Requests a vote from the student's node. A reply such as a string or a list makes the check inconclusive.
 fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     match &call.response {
-        // An exception or no answer counts as a refusal.
+        // An exception or a missing reply counts as a denied vote.
         None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
             Ok(call)
         }
@@ -32,7 +34,8 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange
     }
 }
 
-/// Starts a node that gives its vote in term 5 to node_2. That is the first call that it gets.
+/// Starts the student's node, and obtains its vote for node_2 in term 5. This is the first vote request that it
+/// receives.
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
     let mut trial = start_trial(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
@@ -43,20 +46,21 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError
     }
 }
 
-/// Ends the check without a verdict if the node does not answer vote requests as the lab's nodes do. Some nodes answer
-/// later, with a call: this waits 1 s, so that [`Trial::fail`] sees that call.
+/// Makes the check inconclusive if the node does not reply to vote requests as the lab specifies. Some nodes reply
+/// later with a separate call, so this waits 1 s to let [`Trial::fail`] detect that call.
 pub fn ensure_standard_vote_replies(trial: &mut Trial) -> Result<(), CheckError> {
     if trial.exited_node().is_some() {
         return Ok(());
     }
     trial.without_recording(|trial| {
+        // Term 99 is newer than any term that the node has reached.
         request_vote(trial, 99, 2)?;
         trial.sleep(1.0)
     })
 }
 
-/// Ends the check without a verdict if the node's own vote request does not begin with the term. The lab's requests do,
-/// and ours: such a node misunderstands them.
+/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The exam uses
+/// the lab's parameter order, so such a node would misread the exam's requests.
 fn ensure_term_comes_first(trial: &mut Trial) -> Result<(), CheckError> {
     let own_id = Value::Int(STUDENT_NODE.0 as i64);
     trial.without_recording(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
@@ -74,6 +78,7 @@ fn expect_single_vote(trial: &mut Trial) -> Result<(), CheckError> {
     trial.fail(violation.rule, violation.message, violation.evidence, "")
 }
 
+/// Checks that a node votes at most once per term, both before and after an election.
 pub fn votes(world: &mut World) -> CheckResult {
     let summary = check_before_election(world)?;
     check_after_election(world)?;
@@ -100,7 +105,7 @@ fn check_before_election(world: &mut World) -> CheckResult {
             );
         }
     }
-    // Both others refuse, so as a candidate it has one vote: its own.
+    // Both stubs deny their votes, so the node stays a candidate with only its own vote.
     let since = trial.now();
     let Ok(requests) = wait_for_vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
     ensure_term_comes_first(&mut trial)?;
@@ -112,10 +117,11 @@ fn check_before_election(world: &mut World) -> CheckResult {
     Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
-/// Three nodes elect a leader, which sends some heartbeats. Then each node gets another vote request of that term.
+/// Lets three nodes elect a leader and exchange a few heartbeats. Then sends each node another vote request for the
+/// same term.
 fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_trial(world, &[])?;
-    // Other checks judge nodes that elect no leader, or that end.
+    // Other checks report nodes that elect no leader or that exit.
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
     trial.wait_until(ELECTION_LIMIT, |trial| {
@@ -136,7 +142,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// Waits until the node is a candidate: both others have answered its vote requests. Returns these requests.
+/// Waits until the node is a candidate and both stubs have replied to its vote requests. Returns these requests.
 pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, CheckError> {
     let requests = |trial: &Trial| {
         trial
@@ -153,7 +159,8 @@ pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Excha
     }
 }
 
-/// This is a note: the lab's template does not ask for it.
+/// Checks that the node denies a vote for an older term. A failure does not count, because the lab's template does not
+/// require this.
 pub fn old_term(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
     trial.add_claim("see 1: request_vote(5, 2) = True")?;

@@ -1,4 +1,6 @@
-//! Extracts solution links from emails, chats and spreadsheets, and scores each solution.
+//! Extracts students' solution links from emails, chats and spreadsheets, and scores each solution. The fragment of a
+//! link (the part after `#`) encodes a *story*, a script of commands. A *level* is a puzzle story with goals, and a
+//! *move* is a command that counts towards the score.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -14,16 +16,16 @@ use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
 use crate::terminal::output::report;
 use crate::terminal::width::columns_of;
 
-/// The characters around a link, which belong neither to the link nor to the name of the student.
+/// Characters that may surround a link. They are part of neither the link nor the student's name.
 const DELIMITERS: [char; 16] = [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
-/// The widest column of names. After a longer name the rest of the line is not aligned.
+/// The maximum width of the name column. A row with a longer name is not aligned.
 const MAX_NAME_WIDTH: usize = 30;
 
-/// A link that a student has sent.
+/// A student's name and solution link.
 struct Submission {
-    /// The text beside the link, or in the line above it.
+    /// The text next to the link, or on the line above it.
     name: String,
-    /// `None`: this line has no link.
+    /// The part of the link after `#`, or `None` if the student has no link.
     fragment: Option<String>,
 }
 
@@ -34,7 +36,7 @@ struct CheckedLink {
     result: String,
 }
 
-/// The table: as text, or for a spreadsheet.
+/// Scores all links in `text`, and formats the results as an aligned table or as CSV.
 pub fn format_table(text: &str, as_csv: bool) -> String {
     let rows: Vec<CheckedLink> = find_submissions(text).into_iter().map(check_submission).collect();
     if as_csv {
@@ -71,7 +73,7 @@ fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
     CheckedLink { name, level, score, result }
 }
 
-/// Finds all links in the text, and the names beside them.
+/// Finds all links in the text, each with the student's name.
 fn find_submissions(text: &str) -> Vec<Submission> {
     let (mut submissions, mut pending_name) = (Vec::new(), None::<String>);
     let (lines, is_mail) = (join_wrapped_links(text), mail::has_soft_breaks(text));
@@ -90,7 +92,7 @@ fn find_submissions(text: &str) -> Vec<Submission> {
             rest = after;
         }
         surrounding_text.push(rest);
-        // A mail or a chat may have the same link twice, once shortened.
+        // An email or a chat may repeat a link in truncated form. Drop each link that is a prefix of another.
         let successor = |link: &str| seen.range::<str, _>((Excluded(link), Unbounded)).next();
         fragments.retain(|link| successor(link).is_none_or(|successor| !successor.starts_with(&**link)));
         let name = surrounding_text
@@ -114,8 +116,8 @@ fn find_submissions(text: &str) -> Vec<Submission> {
     submissions
 }
 
-/// The header of a table: a line above all links with several cells, one of which is a usual heading. Any other line
-/// may be a student's, and must get its row.
+/// Returns the index of the table header: a line above all links that has several cells, one of which is a common
+/// column heading. Any other line may name a student, so it must appear in the results.
 fn find_header(lines: &[String]) -> Option<usize> {
     const HEADINGS: [&str; 8] = ["link", "url", "solution", "submission", "id", "email", "timestamp", "matrikelnummer"];
     lines.iter().take_while(|line| next_link(line).is_none()).position(|line| {
@@ -125,7 +127,7 @@ fn find_header(lines: &[String]) -> Option<usize> {
     })
 }
 
-/// The lines of the text. If a mail program has broken a link to a story, its pieces are joined.
+/// Splits the text into lines, and rejoins story links that a mail program has wrapped.
 fn join_wrapped_links(text: &str) -> Vec<String> {
     let lines = mail::lines(text);
     let (mut joined, mut index) = (Vec::new(), 0);
@@ -138,7 +140,8 @@ fn join_wrapped_links(text: &str) -> Vec<String> {
             Some(_) => (1..parts.len()).take_while(is_continuation).last().unwrap_or(0),
             None => 0,
         };
-        // The last piece may instead be the name of the next student. Then a link without a name follows.
+        // If a link without a name follows, the last part may instead be the next student's name. In that case, try the
+        // shorter candidate first.
         let mut candidates = [max_continuations, max_continuations.saturating_sub(1)];
         if parts
             .get(max_continuations + 1)
@@ -155,7 +158,7 @@ fn join_wrapped_links(text: &str) -> Vec<String> {
     joined
 }
 
-/// The link to a story at the end of the line.
+/// Returns the fragment of the line's first link, if it encodes a story and ends the line.
 fn story_at_end(line: &str) -> Option<String> {
     let (_, fragment, after) = next_link(line)?;
     (after.is_empty() && fragment.starts_with(STORY_PREFIX)).then_some(fragment)
@@ -165,20 +168,20 @@ fn decode_story(fragment: &str) -> Option<String> {
     link::resolve(fragment, &[PAGE_STORIES, LEVELS])
 }
 
-/// Whether a link of this version can have this character.
+/// Returns true if the current link format allows this character in a fragment.
 fn is_link_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
-/// Does the line end with a story that can be read to its end?
+/// Returns true if the line ends with a link to a story that parses without errors.
 fn ends_with_valid_story(line: &str) -> bool {
     let story = story_at_end(line).and_then(|fragment| decode_story(&fragment));
     story.is_some_and(|story| play::Story::read(&story).wrong.is_none())
 }
 
-/// The next link: the text before it, its part after `#`, and the text after it.
+/// Finds the next link. Returns the text before the link, its fragment, and the text after it.
 fn next_link(text: &str) -> Option<(&str, String, &str)> {
-    // Mail filters replace links by their own ones, in which `#` is a code or `*`.
+    // Mail filters rewrite links as redirects, in which `#` is escaped or replaced by `*`.
     let mut in_url = false;
     let fragment_start = text.match_indices([' ', ':', '#', '%', '=', '*']).find_map(|(offset, c)| {
         let rest = &text[offset..];
@@ -192,7 +195,7 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
         let hex = rest.get(1..3).filter(|hex| "%=".contains(c) && hex.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let is_legacy_char = !fragment.starts_with(STORY_PREFIX) && "+;~':!*()".contains(c);
         match hex {
-            // No story has this. Some filters write it after the link.
+            // An encoded story never contains `__`, but some mail filters append it to the link.
             None if rest.starts_with("__") => break,
             Some(hex) => fragment.push_str(&format!("%{hex}")),
             None if INVISIBLE_CHARS.contains(&c) => {}
@@ -203,7 +206,7 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
     }
     let before = &text[..fragment_start];
     if !before.ends_with('#') || rest.starts_with(['_', '/']) {
-        // The link of a mail filter goes on with the filter's own parameters.
+        // Skip the parameters that a mail filter has appended to the link.
         rest = rest.trim_start_matches(|c: char| !c.is_whitespace() && !"\"<>)]".contains(c));
     }
     let link_start = ["http", "file:"].into_iter().filter_map(|scheme| before.find(scheme)).min();
@@ -211,7 +214,7 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
     Some((&text[..link_start], fragment, rest))
 }
 
-/// The name of the student in the text beside a link, without the signs of a mail, a table or a web page.
+/// Extracts the student's name from the text next to a link, removing email, table and HTML syntax.
 fn extract_name(text: &str) -> String {
     let after_tag = |(index, part): (usize, &str)| match index {
         0 => part.to_string(),
@@ -227,12 +230,13 @@ mod tests {
     use super::*;
     use crate::stories::level::LEVELS;
 
-    /// The link to the first level with these moves, as a browser shows it.
+    /// Returns the full URL of the first level with these moves appended.
     fn solution_link(moves: &str) -> String {
         let (_, level) = LEVELS[0];
         format!("http://127.0.0.1:8080/#{}", link::address(&format!("{level}{moves}")))
     }
 
+    /// Returns the name and the result for each submission in `text`.
     fn check_text(text: &str) -> Vec<(String, String)> {
         find_submissions(text).into_iter().map(check_submission).map(|row| (row.name, row.result)).collect()
     }
@@ -279,7 +283,7 @@ mod tests {
     #[test]
     fn decodes_non_ascii_names_and_joins_their_links() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
-        // Breaks the line where the sizes of its parts would exceed the width.
+        // Joins the parts, and inserts a line break wherever the measured line would exceed `width`.
         let wrap = |parts: Vec<String>, measure: fn(&str) -> usize, width: usize, line_suffix: &str| {
             let (mut text, mut column) = (String::new(), 0);
             for part in parts {
@@ -290,6 +294,7 @@ mod tests {
             }
             text
         };
+        // Encodes a byte as quoted-printable.
         let encode_byte =
             |byte: u8| if byte.is_ascii() && byte != b'=' { char::from(byte).into() } else { format!("={byte:02X}") };
         let width_measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), columns_of];
@@ -322,6 +327,7 @@ mod tests {
     #[test]
     fn skips_header_but_keeps_rows_without_link() {
         let link = solution_link("timer 1");
+        // Each case holds the header lines, and a template for a student's row.
         for (header, row) in [
             ("Name,Link", "NAME,LINK"),
             ("Lab 3, group A\nName,Link", "NAME,LINK"),
@@ -376,7 +382,7 @@ mod tests {
         ]) {
             assert!(result.starts_with(expected), "{result}");
         }
-        // If the name of a student is a number, it could also be the end of the link above it.
+        // A numeric student name could be mistaken for the end of the link above it.
         let rows = format!("1042\n{unsolved}\n1043\n{unsolved}");
         assert_eq!(check_text(&rows).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
         let table = format_table(&text, true);

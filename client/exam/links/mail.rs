@@ -3,18 +3,18 @@
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 use crate::terminal::width::columns_of;
 
-/// The most lines into which a link may be broken.
+/// The maximum number of lines that a wrapped link may span.
 pub const MAX_WRAPPED_LINES: usize = 2000;
-/// Mail programs break a line at a width in this range. Quoted-printable allows 76 (RFC 2045 §6.7).
+/// Mail programs wrap lines at a width in this range. The limit for quoted-printable is 76 (RFC 2045 §6.7).
 pub const WRAP_WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
-/// The most filters that a link may have passed.
+/// The maximum number of nested redirects that are unwrapped.
 const MAX_NESTED_FILTERS: usize = 8;
 /// The alphabet of base64url (RFC 4648 §5).
 const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-/// The characters that end a filter's link in a mail, a table or a web page.
+/// The characters that end a redirect link in an email, a table or a web page.
 const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
-/// The lines of the text that are not empty, with the original link in place of each filter's link.
+/// Returns the non-empty lines of the text, with wrapped lines joined and each redirect replaced by the original link.
 pub fn lines(text: &str) -> Vec<String> {
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
@@ -28,15 +28,15 @@ pub fn lines(text: &str) -> Vec<String> {
     joined
 }
 
-/// The width at which the first line may have been broken. Programs count bytes, characters or columns, which differ
-/// if it has a name like Jürgen. The next piece of a link is plain ASCII.
+/// Returns the width at which the first line may have been wrapped. Programs count bytes, characters or columns, which
+/// differ for a name like Jürgen. The continuation of a link is ASCII, so its length shows which measure was used.
 fn wrap_width(lines: &[&str]) -> usize {
     let matches_next = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
     [lines[0].len(), columns_of(lines[0])].into_iter().find(matches_next).unwrap_or(lines[0].chars().count())
 }
 
-/// Decodes a name in quoted-printable, like `J=C3=BCrgen`. A text like `group=C1` could be Latin-1 with one code. So
-/// that counts only if the name is known to be `is_mail`.
+/// Decodes a quoted-printable name such as `J=C3=BCrgen`. Plain text such as `group=C1` looks like an escaped Latin-1
+/// byte, so Latin-1 is decoded only if `is_mail` is true.
 pub fn decode_name(name: &str, is_mail: bool) -> String {
     let is_latin1 = |bytes: &[u8]| is_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
     match String::from_utf8(decode_escaped_bytes(name.as_bytes(), b'=')) {
@@ -48,13 +48,14 @@ pub fn decode_name(name: &str, is_mail: bool) -> String {
     }
 }
 
-/// Has quoted-printable broken a line of this text?
+/// Returns true if a line of the text ends with a quoted-printable soft line break (`=`).
 pub fn has_soft_breaks(text: &str) -> bool {
     text.lines().any(|line| line.ends_with('=') && WRAP_WIDTHS.contains(&line.len()))
 }
 
-/// The first line and the number of its pieces, if quoted-printable has broken it: each piece but the last ends with
-/// `=`. A link may end with `=`, too. Then the next line is another student's, and must not be joined.
+/// Joins the parts of the first line if it has soft line breaks, where each part but the last ends with `=`. Returns
+/// the joined line and the number of parts. A link may also end with `=`, in which case the next line belongs to
+/// another student and must not be joined.
 fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     let (wrap_width, mut is_encoded, mut line) = (wrap_width(lines), true, String::new());
     for (index, part) in lines.iter().enumerate() {
@@ -66,7 +67,7 @@ fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
             match index {
                 0 if starts_new_link("", content) && starts_new_link(content, next) => false,
                 0 if is_encoded && is_long && (WRAP_WIDTHS.contains(&wrap_width) || is_too_long_for_name) => true,
-                // Some programs break lines like this without encoding them. Then the pieces have the same length.
+                // Some programs insert soft line breaks without encoding the text. Then all parts have equal length.
                 0 => next.len() == wrap_width && next.ends_with('='),
                 _ => is_encoded || part.len() == wrap_width && !starts_new_link(content, next),
             }
@@ -79,7 +80,8 @@ fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     None
 }
 
-/// Whether quoted-printable may have written this piece. It writes each `=` as `=3D`, also after `?url` or `&e`.
+/// Returns true if `part` could be quoted-printable. That encoding writes each literal `=` as `=3D`, including the `=`
+/// after a URL parameter such as `?url` or `&e`.
 fn is_quoted_printable(part: &str, next: &str) -> bool {
     let is_hex_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
     let has_valid_escapes =
@@ -88,14 +90,15 @@ fn is_quoted_printable(part: &str, next: &str) -> bool {
     has_valid_escapes && (!ends_with_parameter || next.contains("=3D"))
 }
 
-/// Whether a new link begins in this line, and not one inside of a filter's link. `before` is the text before the line.
+/// Returns true if a new link starts in `line`. A link nested in a redirect, where it follows `_`, does not count.
+/// `before` is the text that precedes the line.
 fn starts_new_link(before: &str, line: &str) -> bool {
     let starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
     starts.map(|(offset, _)| if offset == 0 { before } else { &line[..offset] }).any(|before| !before.ends_with('_'))
 }
 
-/// The first line and the number of its pieces, if it ends with a filter's link that was broken without a sign. All
-/// pieces but the last have the same length.
+/// Joins the parts of the first line if it ends with a redirect link that was wrapped without soft line breaks. All
+/// parts but the last have equal length. Returns the joined line and the number of parts.
 fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     let wrap_width = wrap_width(lines);
     let is_wrapped =
@@ -105,7 +108,7 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     }
     let is_continuation = |index: &usize| {
         let (previous, line) = (lines[index - 1], lines[*index]);
-        // A line above a link is the name of the next student.
+        // A line directly above a link is the next student's name.
         let is_name = lines.get(index + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
         (*index == 1 || previous.len() == wrap_width)
             && !line.contains([' ', '\t'])
@@ -117,7 +120,7 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     line.rsplit(' ').next().and_then(redirect_target).map(|_| (line, part_count))
 }
 
-/// The word with the original link, if it has a filter's link.
+/// Replaces the redirect link in `word`, if there is one, by the original link.
 fn unwrap_filter_links(word: &str) -> String {
     let link = word.trim_end_matches(LINK_TERMINATORS);
     let Some((start, inner)) = link.find("http").and_then(|start| Some((start, redirect_target(&link[start..])?)))
@@ -128,14 +131,14 @@ fn unwrap_filter_links(word: &str) -> String {
     format!("{}{}{}", &link[..start], innermost.unwrap_or_default(), &word[link.len()..])
 }
 
-/// The link to which a filter's link redirects. `None`: this is no filter's link.
+/// Returns the target of a mail filter's redirect link, or `None` if `link` is not a redirect.
 fn redirect_target(link: &str) -> Option<String> {
-    // A filter encodes the `#` before the story.
+    // Filters escape the `#` of the target, so a link with a literal `#` is not a redirect.
     let search_start = link.find("://").filter(|_| !link.contains('#'))? + 1;
     let starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
     let starts = starts.map(|(offset, _)| search_start + offset);
     let starts = starts.filter(|offset| ["=", "=3D", "/", "__"].iter().any(|before| link[..*offset].ends_with(before)));
-    // Another parameter may be a link, too.
+    // Other parameters may also contain links. Use the parameter that contains `story`, as every solution link does.
     let story_parameter =
         link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
     let start = starts.filter(|offset| Some(*offset) > story_parameter).min()?;
@@ -144,13 +147,13 @@ fn redirect_target(link: &str) -> Option<String> {
         return Some(decode_proofpoint_v3(value));
     }
     let value = value.split('&').next()?;
-    // Proofpoint's version 2 writes `-` for `%`, and `_` for `/`.
+    // Version 2 of the Proofpoint filter writes `-` for `%`, and `_` for `/`.
     let value = if prefix.contains("/v2/url?") { value.replace('-', "%").replace('_', "/") } else { value.to_string() };
     decode_escapes(value.as_bytes(), b'%').filter(|link| link.contains("://"))
 }
 
-/// Proofpoint's version 3 is `LINK__;CHARACTERS!!…`, with the characters in base64url. In the link, `*` stands for the
-/// next one of them, `**A` for the next two, `**B` for three, and so on.
+/// Decodes version 3 of the Proofpoint filter's format: `LINK__;CHARACTERS!!…`, where CHARACTERS is in base64url. In
+/// LINK, `*` is a placeholder for the next of these characters, `**A` for the next two, `**B` for three, and so on.
 fn decode_proofpoint_v3(value: &str) -> String {
     let Some((link, rest)) = value.rsplit_once("__;") else { return value.to_string() };
     let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64URL.find(digit)).collect();
@@ -177,7 +180,7 @@ fn decode_proofpoint_v3(value: &str) -> String {
 pub mod tests {
     use super::*;
 
-    /// The link with `symbol` and two hexadecimal digits for each byte that is no letter, no digit, and not in `kept`.
+    /// Escapes each character that is neither alphanumeric nor in `kept`, as `symbol` and two hexadecimal digits.
     fn encode(link: &str, symbol: char, kept: &str) -> String {
         let is_kept = |c: char| c.is_ascii_alphanumeric() || kept.contains(c);
         link.chars().map(|c| if is_kept(c) { c.into() } else { format!("{symbol}{:02X}", c as u8) }).collect()
@@ -198,7 +201,7 @@ pub mod tests {
         format!("https://filter.example/v3/__{}__;{digits}!!ABC$", link.replace(['#', '%'], "*"))
     }
 
-    /// The link after each filter, and after each pair of filters.
+    /// Returns the link as rewritten by each mail filter, and by each pair of filters.
     pub fn filtered_variants(link: &str) -> Vec<String> {
         let filters = [outlook, proofpoint_v2, proofpoint_v3];
         let once = filters.map(|filter| filter(link));
@@ -213,7 +216,7 @@ pub mod tests {
 
     #[test]
     fn never_joins_lines_of_different_students() {
-        // With these lengths, each piece of the filter's link is the last one of a line at some time.
+        // Varying the length moves the line break through every position of the redirect link.
         for length in 0..80 {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
             let name = "s".repeat(1 + length / 4);

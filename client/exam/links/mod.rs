@@ -1,4 +1,5 @@
-//! `client play --check`: grades students' solutions to the Play levels, which they submit as links.
+//! `client play --check`: grades students' solutions to the levels (the puzzles of `client play`). Students submit
+//! their solutions as links.
 
 mod check;
 mod mail;
@@ -12,14 +13,14 @@ use raft_lab::text::utf16::in_utf8;
 use crate::terminal::container;
 use crate::terminal::output::{Failure, print};
 
-/// The longest list of links, in bytes.
+/// The maximum size of the input file.
 const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
 
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     print(&check::format_table(&read_list(file)?, as_csv))
 }
 
-/// Reads a list of links. Its encoding does not matter, since links are plain ASCII.
+/// Reads the list of links from a file, or from standard input for `-`. Links are ASCII, so any encoding is accepted.
 fn read_list(file: &str) -> Result<String, Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
     let input: Box<dyn Read> =

@@ -1,8 +1,8 @@
-//! The built-in stories of `client play FILE.py`.
+//! The built-in stories (scripts of commands such as `crash 1`) of `client play FILE.py`.
 
 use crate::stories::NamedStory;
 
-/// Links contain these names, so the commands of a story must not change.
+/// Shared links refer to these stories by name, so their names and commands must not change.
 pub const STUDENT_STORIES: &[NamedStory] = &[
     ("start", include_str!("../../stories/start.txt")),
     ("first-election", include_str!("first-election.txt")),

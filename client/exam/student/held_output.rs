@@ -9,13 +9,13 @@ use super::history::RunEvent;
 use super::output::MAX_LINE_BYTES;
 use super::traceback::{LineKind, Traceback};
 
-/// The output of one node since it was started.
+/// The output parser for one node. Each restart of the node gets a new parser.
 pub struct HeldOutput {
     node: NodeId,
     /// The node's working directory, where it runs a copy of the student's `file`.
     home: PathBuf,
     file: PathBuf,
-    /// The beginning of a line whose end it has not yet printed.
+    /// Output since the last newline.
     partial_line: Vec<u8>,
     traceback: Traceback,
     last_exception: Option<String>,
@@ -26,7 +26,7 @@ impl HeldOutput {
         HeldOutput { node, home, file, partial_line: Vec::new(), traceback: Traceback::default(), last_exception: None }
     }
 
-    /// Takes more output, and returns the events of the lines that are complete now.
+    /// Consumes more output, and returns the events for the lines that it completes.
     pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
         let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
@@ -41,7 +41,7 @@ impl HeldOutput {
         events
     }
 
-    /// Takes text without an end of line as a whole line.
+    /// Parses any unterminated output as a complete line.
     pub fn flush(&mut self) -> Option<RunEvent> {
         let text = std::mem::take(&mut self.partial_line);
         if text.is_empty() { None } else { self.parse_line(&String::from_utf8_lossy(&text)) }
@@ -51,12 +51,12 @@ impl HeldOutput {
         self.last_exception.as_deref()
     }
 
-    /// `None`: the line is empty, or part of a traceback that has not ended yet.
+    /// Returns `None` if the line is empty, or is part of an unfinished traceback.
     fn parse_line(&mut self, line: &str) -> Option<RunEvent> {
         let copy = self.home.join(self.file.file_name().unwrap_or_default()).display().to_string();
         let text = line.replace(&copy, &self.file.display().to_string()).replace(&self.home.display().to_string(), "~");
         match self.traceback.read(&text, &self.file) {
-            // After such a line comes the exception itself.
+            // Skip the "Exception in thread" header, because the exception itself follows.
             LineKind::Text if text.is_empty() || text.starts_with("Exception in thread ") => None,
             LineKind::Text => Some(RunEvent::Printed(self.node, text)),
             LineKind::Exception(exception) => {

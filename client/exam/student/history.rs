@@ -1,4 +1,6 @@
-//! Records the history of a run of a student's nodes: calls, starts, stops and injected faults.
+//! Records the history of a run of a student's nodes: calls, starts, stops and injected faults. Times are in seconds
+//! since the start of the run. The nodes run either in real time, or in virtual time under the control of a *story* (a
+//! script of commands).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -13,29 +15,32 @@ use raft_lab::wire::fault::Fault;
 
 use super::traceback::PrintedException;
 
-/// The longest call or answer that is shown.
+/// The maximum displayed length of a request or a response.
 const MAX_SHOWN_CHARS: usize = 200;
-/// How many seconds an answer to is_leader() stays valid.
+/// The number of seconds for which a reply to `is_leader()` stays valid.
 const IS_LEADER_TTL: f64 = 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     Node(NodeId),
-    /// The course's client.
+    /// The lab's client, which appends strings.
     Client,
+    /// The exam or a story, which polls `is_leader()` and requests votes on behalf of other nodes.
     Examiner,
 }
 
+/// One call to a node: the request and, once it has arrived, the response.
 #[derive(Clone, Debug)]
 pub struct Exchange {
-    /// Its place among all calls.
+    /// The sequence number of the call.
     pub number: usize,
+    /// The time at which the call started.
     pub at: f64,
     pub from: Caller,
     pub to: NodeId,
     pub request: MethodCall,
     pub ended_at: Option<f64>,
-    /// `None`: no answer has come yet, or the call has ended without one.
+    /// `None` if the call is still pending, or ended without a response.
     pub response: Option<MethodResponse>,
 }
 
@@ -43,15 +48,15 @@ pub struct Exchange {
 pub enum NodeState {
     Stopped,
     Starting,
-    /// Other nodes can call the lab's port. On this machine it has another number.
+    /// The node serves the lab's port (1234). Contains the real port on this machine.
     Serving(u16),
-    /// The node listens at localhost alone: other containers could not call it.
+    /// The node listens only on localhost, so other containers could not reach it.
     LocalhostOnly,
-    /// A story answers for the node.
+    /// The story has replaced the node with a stub that sends fixed replies.
     Stub(Manner),
 }
 
-/// A fault of the network in one direction.
+/// A network fault on one direction of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFault {
     Cut,
@@ -60,23 +65,23 @@ pub enum LinkFault {
 
 #[derive(Clone, Debug)]
 pub enum RunEvent {
-    /// A call was made. Here and below, calls have the number of their [`Exchange`].
+    /// A call started. In all variants, a `usize` is an [`Exchange::number`].
     CallStarted(usize),
-    /// A call was answered, or ended without an answer.
+    /// A call ended, with or without a response.
     CallEnded(usize),
     Started(NodeId),
     Stopped(NodeId),
     Fault(NodeId, Fault),
     Raised(NodeId, PrintedException),
-    /// A node has printed another line. Only held nodes have this event.
+    /// A node printed a line that is not part of a traceback. Recorded only in virtual time.
     Printed(NodeId, String),
-    /// A held node has called nobody for a long time. The text says so.
+    /// A node in virtual time made no call for a long time. Contains the message to display.
     Silent(NodeId, String),
-    /// The caller no longer waits for the answer, or the answer was lost.
+    /// The response was dropped, or the caller stopped waiting for it.
     ResponseLost(usize),
 }
 
-/// Which line of the page shows something: the node in whose column it stands, its time and its text.
+/// Identifies a line on the web page by its lane (the column of a node), its time and its text.
 #[derive(Clone, Debug)]
 pub struct LineRef {
     pub lane: NodeId,
@@ -87,46 +92,48 @@ pub struct LineRef {
 #[derive(Default)]
 pub struct History {
     pub nodes: BTreeMap<NodeId, NodeState>,
-    /// When each node was started last.
+    /// The time of each node's most recent start.
     pub started_at: BTreeMap<NodeId, f64>,
-    /// When an exception last ended a thread of each node.
+    /// For each node, the last time that one of its threads died from an exception.
     pub thread_died_at: BTreeMap<NodeId, f64>,
-    /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) takes them.
+    /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) drains them.
     pub events: Vec<(f64, RunEvent)>,
-    /// When a node was last started or stopped, or got a fault. For a pause: when the pause ends.
+    /// The time of the last node start, node stop or injected fault. For a pause, this is the end of the pause.
     pub last_disruption_at: f64,
-    /// Faults from the first node to the second.
+    /// The active link faults, keyed by sender and receiver.
     pub link_faults: BTreeMap<(NodeId, NodeId), LinkFault>,
-    /// When a split vote was last forced.
+    /// The time at which a split vote was last forced.
     pub split_vote_at: Option<f64>,
-    /// The real port for each other port that a node serves: `8000`, or `8000/udp` for datagrams.
+    /// Maps each port that a node serves besides the lab's port (`8000`, or `8000/udp`) to the real port.
     pub ports: HashMap<(NodeId, String), u16>,
-    /// The caller and the called node of the next connection from this port.
+    /// Maps the source port of an announced connection to its caller and callee.
     pub expected_connections: HashMap<u16, (NodeId, NodeId)>,
-    /// A connection to each process, with its port. A byte on it ends the process, and it closes when the process ends.
+    /// The control connection to each node's process, with its peer port. Writing a byte terminates the process, and
+    /// the connection closes when the process exits.
     pub processes: BTreeMap<NodeId, (u16, TcpStream)>,
     pub calls: Vec<Exchange>,
-    /// The size of all calls between nodes.
+    /// The total size of the calls between nodes since old calls were last discarded.
     pub call_bytes: usize,
-    /// When nodes looked for a stopped one.
+    /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookups: Vec<f64>,
-    /// A message if a node calls another port than the lab's, and nobody serves it.
+    /// Set if a node calls a port that is not the lab's port and that no node serves.
     pub wrong_port_warning: Option<String>,
-    /// A message if nodes exchange data in a way that cannot be seen here, like a shared file.
+    /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
     pub untraceable_warning: Option<String>,
-    /// The imported modules that are not part of Python.
+    /// The imported modules that are not in Python's standard library.
     pub external_imports: BTreeSet<String>,
     pub is_shut_down: bool,
 }
 
 impl History {
-    /// The call with this number, unless it was deleted.
+    /// Returns the call with this number, unless it has been discarded.
     pub fn call_mut(&mut self, number: usize) -> Option<&mut Exchange> {
         let index = self.calls.binary_search_by_key(&number, |call| call.number).ok()?;
         self.calls.get_mut(index)
     }
 
-    /// The newest answer of a node to is_leader(), unless it is old or the node no longer serves.
+    /// Returns the latest answered `is_leader()` call to the node, unless the reply has expired or the node no longer
+    /// serves.
     pub fn latest_is_leader_call(&self, node: NodeId, now: f64) -> Option<&Exchange> {
         let started_at = *self.started_at.get(&node)?;
         let recent_calls =
@@ -143,6 +150,7 @@ impl History {
         nodes.filter(|node| self.latest_is_leader_call(*node, now).is_some_and(Exchange::is_truthy)).collect()
     }
 
+    /// Records a node start, a node stop or an injected fault.
     pub fn record_disruption(&mut self, at: f64, event: RunEvent) {
         let duration = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &event { lasts.as_secs_f64() } else { 0.0 };
         self.last_disruption_at = self.last_disruption_at.max(at + duration);
@@ -157,7 +165,7 @@ impl History {
 }
 
 impl Exchange {
-    /// The calling node. If the examiner asks for a vote: the candidate.
+    /// Returns the calling node. For a vote request from the examiner, returns the candidate.
     pub fn caller(&self) -> Option<NodeId> {
         match (self.from, self.request.params.last()) {
             (Caller::Node(node), _) => Some(node),
@@ -166,28 +174,29 @@ impl Exchange {
         }
     }
 
-    /// The answer is true in Python, so the lab's `if node.request_vote(…):` takes it for a yes.
+    /// Returns true if the response is truthy in Python, so that `if node.request_vote(…):` treats it as a granted
+    /// vote.
     pub fn is_truthy(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
     }
 
-    /// There is an answer other than False.
+    /// Returns true if the method returned any value other than False.
     pub fn is_accepted(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
     }
 
-    /// The method returned None. A server sends that only with `allow_none=True`.
+    /// Returns true if the method returned None, which Python's server reports as a fault unless `allow_none=True`.
     pub fn returned_none(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
     }
 
-    /// A message if the method ended with an exception. The caller gets an `xmlrpc.client.Fault`.
+    /// Returns a description if the method raised an exception, which the caller receives as `xmlrpc.client.Fault`.
     pub fn exception_message(&self) -> Option<String> {
         let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
         let (method, to) = (&self.request.method, self.to);
         Some(match self.from {
             _ if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
-            // Python's server answers so if the node has not registered the method.
+            // Python's server sends this fault if the node has not registered the method.
             Caller::Node(from) if reason.contains("is not supported") => {
                 format!("{from} calls {method}(), which {to} does not have")
             }
@@ -199,23 +208,24 @@ impl Exchange {
         self.request.method == "request_vote"
     }
 
-    /// Each call between nodes counts as a heartbeat, except vote requests and is_leader().
+    /// Every call between nodes counts as a heartbeat, except vote requests and `is_leader()`.
     pub fn is_heartbeat(&self) -> bool {
         !self.is_vote_request() && self.request.method != "is_leader"
     }
 
-    /// Only a leader makes such a call. A node that accepts it is a follower.
+    /// Returns true if only a leader makes this kind of call. A node that accepts it is a follower.
     pub fn implies_leadership(&self) -> bool {
         let name = self.request.method.to_lowercase();
         name.contains("heartbeat") || name.contains("append")
     }
 
-    /// The lab's template has this method.
+    /// Returns true if the lab's template defines this method.
     pub fn is_lab_method(&self) -> bool {
         ["request_vote", "heartbeat", "is_leader", "leader_receive_log"].contains(&self.request.method.as_str())
     }
 
-    /// The call differs from those of the lab's template. So the exam cannot answer it, nor find a string in it.
+    /// Returns true if the call differs from the lab's template. The exam can then neither reply to it nor reliably
+    /// find a string in it.
     pub fn is_custom(&self) -> bool {
         let is_standard = match self.request.method.as_str() {
             "request_vote" => self.request.params.len() == 2,
@@ -226,7 +236,7 @@ impl Exchange {
             || matches!(self.response, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
     }
 
-    /// Names the call that the lab has in place of this one.
+    /// Describes the signature that the lab specifies for this call.
     pub fn expected_signature(&self) -> &'static str {
         match self.request.method.as_str() {
             "request_vote" => "the lab's call is request_vote(TERM, CANDIDATE), and returns True or False",
@@ -239,7 +249,7 @@ impl Exchange {
         self.any_text(&|content| content.contains(text))
     }
 
-    /// Whether a parameter contains a text for which `predicate` is true.
+    /// Returns true if any string in the parameters, at any depth, satisfies `predicate`.
     pub fn any_text(&self, predicate: &dyn Fn(&str) -> bool) -> bool {
         fn contains_match(value: &Value, predicate: &dyn Fn(&str) -> bool) -> bool {
             match value {
@@ -260,7 +270,7 @@ impl Exchange {
         let text = match &self.response {
             Some(MethodResponse::Value(value)) => value.to_string(),
             Some(MethodResponse::Fault(_)) if self.returned_none() => "None, which XML-RPC cannot send".to_string(),
-            // Python's server writes `<class 'ValueError'>:why`.
+            // Python's server formats an exception as `<class 'ValueError'>:MESSAGE`.
             Some(MethodResponse::Fault(reason)) => {
                 let reason = reason.lines().last().unwrap_or_default();
                 let class_and_message = reason.strip_prefix("<class '").and_then(|reason| reason.split_once("'>:"));
@@ -272,30 +282,30 @@ impl Exchange {
         cut(&text, MAX_SHOWN_CHARS)
     }
 
-    /// The line of the page in the column of the caller: the call without its answer.
+    /// Returns the page line that shows only the request. It is in the caller's lane.
     pub fn request_line(&self, lane: NodeId) -> LineRef {
         LineRef { lane, at: self.at, text: format!("{lane} {}", self.request_text()) }
     }
 
-    /// The line of the page in the column of the called node: the call with its answer.
+    /// Returns the page line that shows the request and the response. It is in the callee's lane.
     pub fn response_line(&self) -> LineRef {
         let text = format!("{} {} = {}", self.to, self.request_text(), self.response_text());
         LineRef { lane: self.to, at: self.ended_at.unwrap_or(self.at), text }
     }
 
-    /// The line of the page in this column.
+    /// Returns the request line if `lane` is the caller's lane, and the response line otherwise.
     pub fn line(&self, lane: NodeId) -> LineRef {
         if self.caller() == Some(lane) && lane != self.to { self.request_line(lane) } else { self.response_line() }
     }
 
-    /// The string that the client appends with this call.
+    /// Returns the string to append, if this is a call to `leader_receive_log()`.
     pub fn appended_text(&self) -> Option<&str> {
         let [Value::Text(appended_text)] = &self.request.params[..] else { return None };
         (self.request.method == "leader_receive_log").then_some(appended_text)
     }
 }
 
-/// `node_1 → node_2  request_vote(5, 1) = True`
+/// Formats the call as `node_1 → node_2  request_vote(5, 1) = True`.
 impl fmt::Display for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.from {

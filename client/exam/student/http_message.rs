@@ -6,15 +6,15 @@ use raft_lab::http::xml_rpc::{MethodCall, Value};
 use raft_lab::http::{MAX_BODY, MAX_HEAD};
 
 pub struct HttpMessage {
-    /// The whole message as it came.
+    /// The raw bytes of the whole message.
     pub bytes: Vec<u8>,
-    /// The body, decoded if it came in chunks.
+    /// The body, with any chunked encoding removed.
     pub body: Vec<u8>,
     /// More messages may follow on the same connection.
     pub keep_alive: bool,
 }
 
-/// The length of a body, from the head.
+/// The length of the body according to the headers.
 enum BodyLength {
     Unknown,
     Known(usize),
@@ -22,13 +22,13 @@ enum BodyLength {
 }
 
 impl HttpMessage {
-    /// A new message, like those of Python's client and server.
+    /// Builds a message like those of Python's XML-RPC client and server.
     pub fn new(start_line: &str, body: &str) -> HttpMessage {
         let head = format!("{start_line}\r\nContent-Type: text/xml\r\nContent-Length: {}\r\n\r\n", body.len());
         HttpMessage { bytes: format!("{head}{body}").into_bytes(), body: body.into(), keep_alive: false }
     }
 
-    /// The next message; `None` at the end of the connection.
+    /// Reads the next message. Returns `None` at the end of the stream.
     pub fn read(source: &mut impl BufRead) -> io::Result<Option<HttpMessage>> {
         let mut bytes = Vec::new();
         let (mut length, mut closes_connection) = (BodyLength::Unknown, false);
@@ -44,9 +44,10 @@ impl HttpMessage {
                 Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
                 Some(("connection", value)) => closes_connection = value.trim() == "close",
                 _ if start > 0 => {}
+                // The start line.
                 _ => {
                     closes_connection = line.contains("http/1.0");
-                    // An answer without a body.
+                    // Responses with status 204 or 304 have no body.
                     if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
                         length = BodyLength::Known(0);
                     }
@@ -63,7 +64,7 @@ impl HttpMessage {
                 }
                 (bytes[head_len..].to_vec(), true)
             }
-            // An answer without a length ends with its connection. A request without one has no body.
+            // A response without a length ends when the connection closes. A request without a length has no body.
             BodyLength::Unknown if bytes.starts_with(b"HTTP/") => {
                 source.take(MAX_BODY as u64).read_to_end(&mut bytes)?;
                 (bytes[head_len..].to_vec(), false)
@@ -73,10 +74,10 @@ impl HttpMessage {
         Ok(Some(HttpMessage { bytes, body, keep_alive: stays_open && !closes_connection }))
     }
 
-    /// The bytes of this request without its header `Accept-Encoding`. With it, Python's server compresses a long
-    /// answer, and the client could not read that.
+    /// Returns the raw request without its `Accept-Encoding` header. With that header, Python's server compresses long
+    /// responses, which this program cannot decode.
     pub fn without_gzip(&self) -> Vec<u8> {
-        // If the bytes are no HTTP, they are all in the body.
+        // A message that is not HTTP consists only of a body.
         let mut in_head = self.bytes.len() > self.body.len();
         let lines = self.bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| {
             in_head &= !line.trim_ascii().is_empty();
@@ -85,7 +86,7 @@ impl HttpMessage {
         lines.flatten().copied().collect()
     }
 
-    /// The XML-RPC call in this request. Any other request becomes a call like `POST /vote(BODY)`.
+    /// Parses the request as an XML-RPC call. Any other request is represented as a call such as `POST /vote(BODY)`.
     pub fn to_method_call(&self) -> MethodCall {
         MethodCall::read(&self.body).unwrap_or_else(|_| {
             let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -95,14 +96,14 @@ impl HttpMessage {
     }
 }
 
-/// Reads a line, and adds it to the bytes, which may have up to `limit`.
+/// Reads a line, appends it to `bytes`, and returns it. Stops early when `bytes` reaches `limit`.
 fn append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: usize) -> io::Result<String> {
     let start = bytes.len();
     source.by_ref().take(limit.saturating_sub(start) as u64).read_until(b'\n', bytes)?;
     Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
 }
 
-/// Reads a body in chunks (RFC 9112 §7.1), and adds it to the bytes. Returns the decoded body.
+/// Reads a chunked body (RFC 9112 §7.1), and appends its raw form to `bytes`. Returns the decoded body.
 fn append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     let (mut body, limit) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
     loop {

@@ -1,7 +1,7 @@
-//! Relays and records the calls between nodes that run in real time.
+//! Relays and records the calls between a student's nodes when they run in real time.
 //!
-//! Before a node opens a connection, its `lab_network.py` tells the *directory*, a small name service, which node it is
-//! calling. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
+//! Before a node opens a connection, its `lab_network.py` sends the name of the callee to the *directory*, a small name
+//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -21,17 +21,18 @@ use super::traceback::PrintedException;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// The lab's port.
+/// The port on which the lab requires each node to listen.
 const LAB_PORT: &str = "1234";
-/// In a forced split vote: how many seconds the first vote requests wait for those of the other candidate. The timers
-/// of the two differ by some milliseconds, on a busy machine by more.
+/// In a forced split vote, the first vote requests are delayed for up to this many seconds until the other candidate
+/// has sent its own. The two timers differ by a few milliseconds, or by more on a busy machine.
 const SPLIT_VOTE_WINDOW: f64 = 0.7;
-/// In a forced split vote: how long a vote request takes. That is longer than the difference between the two timers,
-/// and shorter than the timeout of any student's call.
+/// The latency added to each vote request in a forced split vote. It is longer than the difference between the two
+/// timers, and shorter than any call timeout that students use.
 const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
-/// With more bytes of calls, the older half of the calls is deleted.
+/// When the recorded calls exceed this size, the older half is discarded.
 const MAX_CALL_BYTES: usize = 16 * 1024 * 1024;
-/// While this many events wait for the page, exceptions are left out: a node may print them without a pause.
+/// Exceptions are dropped while this many events are queued for the web page, because a node may print them in a tight
+/// loop.
 const MAX_PENDING_EVENTS: usize = 10_000;
 
 pub struct Network {
@@ -60,11 +61,11 @@ impl Network {
         unpoisoned(self.history.lock())
     }
 
-    /// Ends the node's process.
+    /// Terminates the node's process.
     pub fn stop(&self, node: NodeId) {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
-        // An error means that it has ended already.
+        // A write error means that the process has already exited.
         let _ = history.processes.remove(&node).map(|(_, mut process)| process.write_all(b"."));
     }
 
@@ -90,19 +91,20 @@ impl Network {
         self.history().is_shut_down
     }
 
-    /// Ends the threads of both listeners, which wait for connections.
+    /// Stops both listener threads. A dummy connection wakes each of them from `accept`.
     pub fn shut_down(&self) {
         self.history().is_shut_down = true;
         let _ = (TcpStream::connect(self.directory), TcpStream::connect(self.relay));
     }
 
-    /// Answers `lab_network.py`, which sends one line:
-    /// - `hello 1`: a process of node_1 begins;
-    /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2, from port 49152. Port 0: it only looks up the name;
-    /// - `serve 1 1234 49153 all`: node_1 listens on port 49153 instead of 1234. `sender`: at localhost alone;
-    /// - `unseen 1 sends …`: node_1 does what the live page cannot show.
+    /// Handles a one-line request from `lab_network.py`:
+    /// - `hello 1`: a process of node_1 has started.
+    /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2 from port 49152. Port 0 means a name lookup only.
+    /// - `serve 1 1234 49153 all`: node_1 listens on port 49153 in place of 1234. The last word is `own` if it listens
+    ///   only on localhost.
+    /// - `unseen 1 sends …`: node_1 communicates in a way that the live page cannot show.
     ///
-    /// A port like `1234/udp` is for datagrams.
+    /// A UDP port is written as `1234/udp`.
     fn handle_directory_request(&self, stream: TcpStream) -> io::Result<()> {
         let mut line = String::new();
         BufReader::new(&stream).take(1000).read_line(&mut line)?;
@@ -142,9 +144,10 @@ impl Network {
         write!(&stream, "{response}")
     }
 
+    /// Returns the directory's reply: `there` (reachable), `refused` (connection refused) or `gone` (unknown name).
     fn resolve(&self, sender: NodeId, target: NodeId) -> &'static str {
         let mut history = self.history();
-        // Behind a cut link a node looks like a stopped one.
+        // A node behind a cut link appears to be stopped.
         let is_cut = history.link_faults.get(&(sender, target)) == Some(&LinkFault::Cut);
         match history.nodes.get(&target).filter(|_| !is_cut) {
             Some(NodeState::Serving(_)) => "there",
@@ -156,10 +159,11 @@ impl Network {
         }
     }
 
-    /// The real port, if the node serves this one. Such a connection does not pass through the relay.
+    /// Resolves a port other than [`LAB_PORT`] to the real port, or returns `refused`. Such a connection bypasses the
+    /// relay.
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
-        // The answer to a datagram goes to the real port that it came from.
+        // The reply to a datagram is addressed to the sender's real port.
         let known_real_port =
             port.trim_end_matches("/udp").parse().ok().filter(|port| history.ports.values().any(|real| real == port));
         let Some(real_port) = history.ports.get(&(target, port.to_string())).copied().or(known_real_port) else {
@@ -175,13 +179,13 @@ impl Network {
         real_port.to_string()
     }
 
-    /// Keeps the connection to a process until the process ends.
+    /// Stores the control connection of a process, and blocks until the process exits.
     fn watch_process(&self, node: NodeId, mut stream: TcpStream) -> io::Result<()> {
         let port = stream.peer_addr()?.port();
         self.history().processes.insert(node, (port, stream.try_clone()?));
         let result = stream.read(&mut [0]);
         let mut history = self.history();
-        // The node may have been started again since then.
+        // The node may have been restarted in the meantime.
         if history.processes.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
             history.processes.remove(&node);
             history.record_stop(node, self.clock.now());
@@ -189,7 +193,7 @@ impl Network {
         result.map(drop)
     }
 
-    /// Passes on the calls of one connection.
+    /// Forwards and records the calls on one connection.
     fn relay(&self, stream: TcpStream) -> io::Result<()> {
         let endpoints = self.history().expected_connections.remove(&stream.peer_addr()?.port());
         let Some((from, to)) = endpoints else { return Ok(()) };
@@ -217,7 +221,7 @@ impl Network {
         Ok(())
     }
 
-    /// Delays a vote request in a forced split vote, see [`SPLIT_VOTE_WINDOW`] and [`SPLIT_VOTE_DELAY`].
+    /// Delays a vote request during a forced split vote. See [`SPLIT_VOTE_WINDOW`] and [`SPLIT_VOTE_DELAY`].
     fn delay_vote(&self, sender: NodeId) {
         let Some(since) = self.history().split_vote_at else { return };
         let must_wait = || {
@@ -232,7 +236,7 @@ impl Network {
         thread::sleep(SPLIT_VOTE_DELAY);
     }
 
-    /// Calls a node as the client does, and waits for the answer, but not longer than this.
+    /// Calls a node as the lab's client does, and waits up to `timeout` for the response.
     pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> Exchange {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
@@ -251,7 +255,7 @@ impl Network {
         HttpMessage::read(&mut BufReader::new(stream))?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// Records the beginning of a call.
+    /// Records the start of a call.
     fn record_call(&self, from: Caller, to: NodeId, call: MethodCall, bytes: usize) -> Exchange {
         let mut history = self.history();
         history.call_bytes += bytes;
@@ -280,7 +284,7 @@ impl Network {
     }
 }
 
-/// Starts a thread that accepts connections. Each connection gets a thread of its own, with the same name.
+/// Starts a thread that accepts connections and runs `handler` for each in a new thread. All threads are named `name`.
 fn spawn_listener(
     name: &'static str,
     network: &Arc<Network>,
@@ -291,7 +295,7 @@ fn spawn_listener(
     let accept = move || {
         for stream in listener.incoming().flatten().take_while(|_| !network.is_shut_down()) {
             let network = network.clone();
-            // If no thread starts, the connection closes. An error of `handler` has closed it, too.
+            // If the thread cannot start or `handler` fails, the connection is simply closed.
             let _ = start_thread(name, move || handler(&network, stream));
         }
     };

@@ -1,4 +1,4 @@
-//! Reads the output of nodes that run in real time, line by line.
+//! Reads, line by line, the output of a student's Python nodes when they run in real time.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
@@ -11,11 +11,11 @@ use raft_lab::types::NodeId;
 use super::network::Network;
 use super::traceback::{LineKind, PrintedException, Traceback};
 
-/// The longest line, in bytes. A longer one is cut into several.
+/// Longer lines are split.
 pub const MAX_LINE_BYTES: usize = 2_000;
 
-/// Gets each line that a node prints, except the lines of a traceback about Python's own modules. `None`: the output
-/// has ended.
+/// Receives each line that a node prints, except traceback frames in Python's standard library. Receives `None` at the
+/// end of the output.
 pub type LineHandler = Box<dyn Fn(NodeId, Option<&str>) + Send + Sync>;
 
 pub struct Output {
@@ -29,13 +29,13 @@ impl Output {
         Output { handler, tracebacks: Mutex::default(), last_line: Mutex::default() }
     }
 
-    /// Reads the output of a node to its end. The node runs a copy of the student's file: in its lines, the path
-    /// `original` of that file replaces the path `copy`.
+    /// Reads a node's output until it ends. The node runs a copy of the student's file, so the path `copy` is replaced
+    /// by `original` in each line.
     pub fn read(&self, node: NodeId, source: impl Read, (copy, original): (&str, &str), network: &Network) {
         let mut source = BufReader::new(source);
         loop {
             let mut line = Vec::new();
-            // An error ends the output, too.
+            // A read error is treated as the end of the output.
             let _ = source.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
             if line.is_empty() {
                 return (self.handler)(node, None);
@@ -46,7 +46,7 @@ impl Output {
     }
 
     fn handle_line(&self, node: NodeId, text: &str, file: &Path, network: &Network) {
-        // `plain` keeps control characters of a student's node away from the terminal.
+        // `plain` prevents control characters in the output from reaching the terminal.
         let line = plain(text);
         let kind = unpoisoned(self.tracebacks.lock()).entry(node).or_default().read(text, file);
         if kind != LineKind::LibraryCode {
@@ -58,7 +58,7 @@ impl Output {
         }
     }
 
-    /// The last line that a node has printed.
+    /// Returns the last line printed by any node.
     pub fn last_line(&self) -> String {
         unpoisoned(self.last_line.lock()).clone()
     }

@@ -1,4 +1,5 @@
-//! Converts the events of a student's nodes into lines for the page.
+//! Converts the events of a student's nodes into lines for the web page, which shows one *lane* (column) per node. The
+//! nodes run either in real time, or are *held*: they run in virtual time, and each has its own clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,25 +15,25 @@ use crate::page::line::{Lane, TapeLine, cause_link, fault_causes, fault_members,
 use crate::page::note::{self, Outcome};
 use crate::terminal::json::{Json, Members, members};
 
-/// The same call to both other nodes is one line if the second one comes within this time, in seconds.
+/// Identical calls from one node within this many seconds share a line, such as a heartbeat to both followers.
 const CALL_WINDOW: f64 = 1.0;
-/// The same exception of a node has a line only once in this time, in seconds.
+/// Identical exceptions of one node within this many seconds share a line.
 const EXCEPTION_WINDOW: f64 = 30.0;
-/// How many of the client's newest strings are recognized in calls.
+/// The number of most recently appended strings that are searched for in calls.
 const MAX_TRACKED_STRINGS: usize = 100;
 const FOLLOWER: &str = "FOLLOWER";
 
-/// The clock of each node, if a story moves them one by one. With `client cluster` this is empty.
+/// Maps history time to each held node's own clock. Empty for nodes that run in real time.
 #[derive(Default)]
 pub struct Clocks(BTreeMap<NodeId, Vec<ClockSample>>);
 
 struct ClockSample {
-    /// The time of an event in [`History`], which is common to all nodes.
+    /// The time of an event in [`History`], on the clock that all nodes share.
     at: f64,
-    /// The node's own time.
+    /// The time on the node's own clock.
     local: f64,
-    /// The time on the page. It is `local`, but at least 1 ms after the node's previous moment, because the page finds
-    /// a line by its time and text.
+    /// The time shown on the page. It equals `local`, but is at least 1 ms later than the node's previous sample,
+    /// because the page identifies a line by its time and text.
     displayed: f64,
 }
 
@@ -48,7 +49,7 @@ impl Clocks {
         samples[..samples.partition_point(|sample| sample.at <= at)].last()
     }
 
-    /// The node's own time at this time of the history.
+    /// Converts the history time `at` to the node's own clock.
     pub fn local(&self, node: NodeId, at: f64) -> f64 {
         self.sample(node, at).map_or(at, |sample| sample.local)
     }
@@ -63,26 +64,27 @@ pub struct PageWriter {
     pub clocks: Clocks,
     /// The time of the last line.
     pub last_line_time: Duration,
-    /// The time of the day at second 0 of the run.
+    /// The wall-clock time at which the run started.
     start_time: Duration,
     lanes: BTreeMap<NodeId, Lane>,
-    /// The last text of each kind, and the time of its line.
+    /// The text and the time of the last line shown, per node and kind.
     last_shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
+    /// The strings that the client has appended most recently.
     strings: Vec<String>,
     lines: Vec<TapeLine>,
 }
 
-/// A repeated line of one of these kinds is left out.
+/// The kinds of lines whose repetitions are suppressed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum RepeatKind {
     Call,
-    /// An answer that is an exception.
+    /// An exception that was returned to the caller as an XML-RPC fault.
     FaultResponse,
-    /// A printed exception.
+    /// An exception in a node's output.
     PrintedException,
 }
 
-/// The verdict that the page shows: the broken rules, each from [`PageWriter::violation_json`], and a remark.
+/// Builds the verdict for the page from a remark and the results of [`PageWriter::violation_json`].
 pub fn verdict_json(violations: Vec<Json>, remark: &str) -> Json {
     members! { lab: true, judged: true, broken: violations, remark: remark }.into()
 }
@@ -92,7 +94,7 @@ impl PageWriter {
         PageWriter { last_line_time: start_time, start_time, ..PageWriter::default() }
     }
 
-    /// Takes the new events, and returns their lines.
+    /// Removes the new events from the history, and returns their lines.
     pub fn drain_lines(&mut self, history: &mut History) -> Vec<TapeLine> {
         for (at, event) in std::mem::take(&mut history.events) {
             match event {
@@ -146,7 +148,7 @@ impl PageWriter {
         std::mem::take(&mut self.lines)
     }
 
-    /// A broken rule for the page, with the first and the last line of its proof.
+    /// Converts a violation to JSON for the page, with references to the first and the last line of its evidence.
     pub fn violation_json(&self, Violation { rule, message, evidence }: &Violation) -> Json {
         let lines: Vec<_> = evidence.iter().filter_map(|line| line.line.as_ref()).collect();
         let text = |line_ref: &&LineRef| {
@@ -164,6 +166,8 @@ impl PageWriter {
         self.start_time + Duration::from_secs_f64(at)
     }
 
+    /// Returns a named cause at time `at`. The page draws an arrow from the line that `shows` a cause to each line that
+    /// `needs` it.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let at = millis_of_day(self.wall_time(at));
         cause_link(name, at, at)
@@ -179,7 +183,7 @@ impl PageWriter {
         self.lines.push(TapeLine::synthetic(time, lane, text, data));
     }
 
-    /// The client's string in this call, in quotes. Empty: the call has none.
+    /// Returns the longest appended string that this call carries, in quotes, or an empty string if there is none.
     fn quoted_string(&self, call: &Exchange) -> String {
         let carried_strings = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
         carried_strings.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
@@ -195,6 +199,7 @@ impl PageWriter {
             return;
         }
         let quoted_string = self.quoted_string(call);
+        // The page's script defines these kinds: a vote request, an empty heartbeat, and a call with a string.
         let kind = match (call.is_vote_request(), quoted_string.is_empty()) {
             (true, _) => "voteSelf",
             (_, true) => "beatSent",
@@ -209,6 +214,7 @@ impl PageWriter {
         let sent_at_millis = millis_of_day(self.wall_time(at));
         let needs =
             Vec::from_iter((!quoted_string.is_empty()).then(|| cause_link(format!("append {quoted_string}"), 0, 0)));
+        // Responses up to 60 s later are linked to this line.
         let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
         shows: vec![cause_link(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
         self.push(at, from, &text, data);
@@ -230,7 +236,7 @@ impl PageWriter {
     fn on_call_ended(&mut self, call: &Exchange) {
         let exception = call.exception_message();
         if call.request.method == "is_leader" && exception.is_none() {
-            // The answer has a line only when the node becomes the leader: the question comes every second.
+            // Nodes are polled every second, so show the reply only when the node becomes the leader.
             if call.is_truthy() && std::mem::replace(&mut self.lane(call.to).role, "LEADER") != "LEADER" {
                 let LineRef { at, text, .. } = call.response_line();
                 self.push(at, call.to, &text, members! { kind: "state", call: "leads" });
@@ -244,13 +250,14 @@ impl PageWriter {
             return;
         }
         let cause = match from {
-            // There is no answer, and the called node may be dead: the line stands in the caller's column.
+            // There is no response and the callee may be down, so the line goes in the caller's lane.
             Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
             Some(from) => self.cause_at(&call.request_line(from).text, call.at),
             None => cause_link(format!("append {quoted_string}"), 0, 0),
         };
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
+        // `beatHeard` is an accepted empty heartbeat, and `took` is any other response to a heartbeat or an append.
         let kind = match (call.is_vote_request(), call.is_truthy(), quoted_string.is_empty() && call.is_accepted()) {
             _ if exception.is_some() => "raised",
             (true, true, _) => "granted",
@@ -269,7 +276,7 @@ impl PageWriter {
         self.push(at, to, &text, data);
     }
 
-    /// The line for a request of the client. With `client cluster` the web server writes it.
+    /// Adds the line for a client request to held nodes. In real time, the web server adds this line instead.
     fn push_client_line(&mut self, call: &Exchange, outcome: Outcome) {
         if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_held()) {
             self.lines.push(note::append(self.last_line_time, &quote(&cut(text, 120)), outcome));
@@ -280,7 +287,7 @@ impl PageWriter {
         !self.clocks.0.is_empty()
     }
 
-    /// The line for a call without an answer.
+    /// Adds the line for a call that got no response.
     fn on_response_lost(&mut self, call: &Exchange, at: f64) {
         let Some(from) = call.caller() else { return };
         let text = format!("{} of {}: no answer", call.request_text(), call.to);
@@ -289,7 +296,7 @@ impl PageWriter {
     }
 }
 
-/// The term in a vote request, or 0.
+/// Returns the term of a vote request, or 0 if the first parameter is not a valid term.
 fn requested_term(call: &Exchange) -> u64 {
     if let Some(Value::Int(term)) = call.request.params.first() { u64::try_from(*term).unwrap_or_default() } else { 0 }
 }

@@ -1,5 +1,5 @@
-//! Starts, pauses and stops nodes that run in real time. As in a container, each node is a process with its own
-//! directory and its own copy of the student's file.
+//! Starts, pauses and stops a student's nodes when they run in real time. As in a container, each node is a process
+//! with its own directory and its own copy of the student's file.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -22,7 +22,7 @@ use crate::net::temp_dir::TempDir;
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
-/// `sitecustomize.py`, which Python runs before the file. If `lab_network` fails, the file does not run.
+/// Python runs `sitecustomize.py` before the student's file. If `lab_network` fails to load, the process exits.
 const SITECUSTOMIZE_PY: &str = "try:
     import lab_network
 except BaseException:
@@ -31,9 +31,8 @@ except BaseException:
     os._exit(70)
 ";
 const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
-/// How long Python may take to start.
 const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
-/// A random seed whose first timeout is short.
+/// A seed for Python's `random` that makes a node's first election timeout short.
 const SHORT_TIMEOUT_SEED: &str = "31";
 /// Without this variable, `urllib` on macOS uses the system's proxies. Looking them up can also crash a forked process.
 pub const NO_PROXY: (&str, &str) = ("no_proxy", "*");
@@ -44,7 +43,7 @@ pub struct Python {
 }
 
 impl Python {
-    /// Finds python3. The error says what to do without it.
+    /// Finds `python3`, or returns an error that explains the alternatives. `command` is named in the error.
     pub fn require(command: &str) -> Result<Arc<Python>, Failure> {
         let reason = match cfg!(unix) {
             true => "needs python3, which is not in PATH; install it, or use the container of client/docs/exam.md",
@@ -54,7 +53,7 @@ impl Python {
         python.ok_or_else(|| Failure::Usage(format!("{command} {reason}")))
     }
 
-    /// Asks `python3` for the path of the real program: `python3` itself may be a script that starts it.
+    /// Queries `python3` for its version and its real path, because `python3` itself may be a wrapper script.
     fn find() -> Option<Python> {
         let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
         // `-S` skips the start-up hooks of installed packages, which can take longer than Python itself.
@@ -67,7 +66,7 @@ impl Python {
 
 pub struct Processes {
     python: Arc<Python>,
-    /// The student's own file, with its whole path.
+    /// The absolute path of the student's original file.
     file: PathBuf,
     network: Arc<Network>,
     output: Arc<Output>,
@@ -92,13 +91,14 @@ impl Processes {
         Ok(Processes { python, file, network, output, running, temp_dir })
     }
 
-    /// Starts these nodes at the same moment. The timers of the `candidates` end first, and at the same time.
+    /// Starts `nodes` simultaneously. The `candidates` get the same short election timeout, so that they start an
+    /// election first, and at the same time.
     pub fn start(&mut self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let deadline = Instant::now() + PYTHON_START_TIMEOUT;
         for node in nodes {
             self.launch(*node)?;
         }
-        // Each Python connects when it has loaded its modules, and waits for a byte before it runs the file.
+        // Each process connects once it has loaded its modules, and then waits for its seed before it runs the file.
         while !nodes.iter().all(|node| self.network.history().processes.contains_key(node)) {
             let exited = nodes.iter().find(|node| self.has_exited(**node));
             if exited.is_some() || Instant::now() > deadline {
@@ -112,7 +112,8 @@ impl Processes {
         let (mut history, now) = (self.network.history(), self.network.clock.now());
         for node in nodes {
             if let Some((_, process)) = history.processes.get_mut(node) {
-                // This starts the file. The next byte ends the node. An error means that it has ended already.
+                // Sending the seed (`-` for none) starts the file, and any later byte terminates the node. A write
+                // error means that the process has already exited.
                 let _ = process.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
             }
             history.started_at.insert(*node, now);
@@ -125,7 +126,7 @@ impl Processes {
     fn launch(&mut self, node: NodeId) -> Result<(), Failure> {
         let start_error = |error| spawn_error(&format!("python3 for {node}"), &error);
         let (pipe_reader, writer) = pipe().map_err(start_error)?;
-        // This folder stays, so a node that starts again finds the files that it has written.
+        // The directory is kept across restarts, so that a node finds the files that it wrote earlier.
         let home = self.temp_dir.path.join(node.to_string()).join("lab");
         let copy = home.join(self.file.file_name().unwrap_or_default());
         fs::create_dir_all(&home).and_then(|()| fs::write(&copy, fs::read(&self.file)?)).map_err(start_error)?;
@@ -134,7 +135,7 @@ impl Processes {
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
         let source_dir = self.file.parent().unwrap_or(&home).as_os_str();
         let variables: [(&str, OsString); 13] = [
-            // As each container of the image python has them.
+            // The first four variables imitate a container of the Docker image `python`.
             ("HOSTNAME", node.to_string().into()),
             ("HOME", home.clone().into()),
             ("LANG", "C.UTF-8".into()),
@@ -162,8 +163,8 @@ impl Processes {
     pub fn stop(&mut self, node: NodeId) {
         self.network.stop(node);
         let Some(mut child) = self.running.remove(&node) else { return };
-        // The node ends all processes that it has started, and itself. If it does not, this kills its first process
-        // alone.
+        // The node terminates its child processes and then exits. If it has not exited after 1 s, only its main process
+        // is killed.
         let deadline = Instant::now() + Duration::from_secs(1);
         while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(2));
@@ -171,8 +172,8 @@ impl Processes {
         let _ = (child.kill(), child.wait());
     }
 
-    /// Pauses the node and all that it has started. The standard library cannot send these signals, so a shell does. It
-    /// has its own process group: Ctrl-C does not end it, and it always ends the pause.
+    /// Pauses the node and its child processes. The standard library cannot send SIGSTOP and SIGCONT, so a shell sends
+    /// them. The shell has its own process group, so that it survives Ctrl-C and always resumes the node.
     pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
         let Some(process_group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
         let mut shell = Command::new("sh");
@@ -182,7 +183,7 @@ impl Processes {
         ));
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut shell, 0);
-        // Its errors are ignored: the node may have ended by itself.
+        // Discard the shell's errors, because the node may have exited already.
         let mut shell =
             shell.stdin(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|error| spawn_error("sh", &error))?;
         start_thread("pause", move || shell.wait()).map(drop)
@@ -200,8 +201,8 @@ impl Drop for Processes {
     }
 }
 
-/// Whether Python may need this environment variable to start, like one that a module system installed. A container has
-/// none of the user's other variables.
+/// Returns true if Python may need this environment variable to start, for example if it was loaded with Environment
+/// Modules. All other variables are removed, as in a container.
 pub fn is_required_env_var(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     ["PATH", "PYTHONHOME"].contains(&&*name) || ["LD_", "DYLD_"].iter().any(|prefix| name.starts_with(prefix))

@@ -1,5 +1,6 @@
-//! Detects violations of the lab's rules by a student's nodes, for both the exam and the page. A violation is reported
-//! only if the recorded calls prove it.
+//! Detects violations of the lab's rules by a student's nodes, for both the exam (the autograder) and the web page. A
+//! violation is reported only if the recorded calls leave no doubt. Times are in seconds since the start of the run. A
+//! *custom* call is one that differs from the lab's template.
 
 use std::collections::BTreeSet;
 use std::ops::RangeFrom;
@@ -9,16 +10,16 @@ use raft_lab::types::NodeId;
 
 use super::history::{Caller, Exchange, History, LineRef, NodeState};
 
-/// The longest time between two heartbeats in the lab's templates, in seconds like all times here.
+/// The longest heartbeat interval in the lab's templates.
 const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
-/// How long a message may still be on its way.
+/// The time for which a message may still be in flight.
 const DELIVERY_MARGIN: f64 = 1.0;
-/// How many of the client's newest strings are judged in a story.
+/// The number of most recent client calls that [`History::check_story`] checks.
 const MAX_CHECKED_STRINGS: usize = 10;
-/// Running nodes call each other at least this often: either heartbeats or elections.
+/// Running nodes call each other at least this often, with either heartbeats or vote requests.
 const MAX_SILENCE: f64 = 25.0;
 
-/// Each rule has two lines: what the lab asks for, and a question that leads to the bug.
+// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   Look at what request_vote() remembers: the candidate, or the term in which it voted?";
 const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
@@ -43,20 +44,21 @@ pub const RULE_REPLICATE: &str = "The leader sends each string to all running fo
 
 pub const STDLIB_ONLY_HINT: &str = "the lab forbids modules that are not part of Python";
 
+/// One line of the evidence for a violation, usually a call.
 #[derive(Clone, Debug)]
 pub struct EvidenceLine {
     pub at: f64,
     pub text: String,
-    /// What to notice in this line.
+    /// An annotation that is printed next to the line.
     pub remark: &'static str,
-    /// The same call on the page.
+    /// The corresponding line on the page.
     pub line: Option<LineRef>,
 }
 
-/// A rule that a run has broken, and the calls that prove it.
+/// A violated rule, with the calls that show the violation.
 pub struct Violation {
     pub rule: &'static str,
-    /// What has happened.
+    /// A description of the incorrect behaviour.
     pub message: String,
     pub evidence: Vec<EvidenceLine>,
 }
@@ -67,35 +69,36 @@ impl Exchange {
     }
 }
 
-/// The string has only letters, digits and single spaces. A node may change other characters before it sends them.
+/// Returns true if the string has only ASCII letters, digits and single spaces between words. A node may alter other
+/// characters before it forwards the string.
 fn is_simple_string(text: &str) -> bool {
     text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
 }
 
-/// The term and the candidate of a call that is like the lab's `request_vote(TERM, CANDIDATE)`.
+/// Returns the term and the candidate if the call matches the lab's `request_vote(TERM, CANDIDATE)`.
 fn parse_vote_request(call: &Exchange) -> Option<(i64, NodeId)> {
     let [Value::Int(term), Value::Int(candidate)] = call.request.params[..] else { return None };
     let candidate = NodeId(u64::try_from(candidate).ok()?);
     let is_boolean = match call.response {
         None | Some(MethodResponse::Value(Value::Bool(_) | Value::Int(0 | 1))) => true,
-        // The examiner takes each number as Python's `if` does: only 0 is a refusal.
+        // For the examiner's requests, any integer counts as a boolean, as in Python: only 0 is a refusal.
         Some(MethodResponse::Value(Value::Int(_))) => call.from == Caller::Examiner,
         _ => false,
     };
-    // If a node swaps the parameters, the second one is not its own number, and the call is not judged. The examiner
-    // may name any node.
+    // If a node swaps the parameters, the second parameter is not its own ID, and the call is ignored. The examiner may
+    // name any node as the candidate.
     let is_from_candidate = call.from == Caller::Examiner || call.from == Caller::Node(candidate);
     (call.is_vote_request() && is_boolean && is_from_candidate).then_some((term, candidate))
 }
 
 impl Violation {
-    /// On the page the calls are marked in the column of `node`, which breaks the rule.
+    /// Builds a violation by `node`, and always returns `Some`. The page highlights the calls in that node's column.
     fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Option<Violation>
     where
         P: IntoIterator<Item = (&'a Exchange, &'static str)>,
     {
         let line = |(call, remark): (&Exchange, _)| {
-            // A call of the client has the time of its answer, which is what the proof is about.
+            // For a client call, the evidence is the reply, so use the time of the reply.
             let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
             EvidenceLine { at, line: Some(call.line(node)), ..call.evidence_line(remark) }
         };
@@ -104,14 +107,14 @@ impl Violation {
 }
 
 impl History {
-    /// The calls since the last start of this node. `None` if the first of them were deleted.
+    /// Returns the calls since the node's last start, or `None` if some of them have been discarded.
     fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &Exchange> + Clone> {
         let started_at = *self.started_at.get(&node)?;
         let is_complete = self.calls.first().is_none_or(|call| call.number == 0 || call.at < started_at);
         is_complete.then(|| self.calls.iter().filter(move |call| call.at >= started_at))
     }
 
-    /// The node votes for two candidates in a term. As a candidate it has voted for itself.
+    /// Detects a node that votes for two candidates in one term. A candidate counts as having voted for itself.
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
         let is_from_node = |call: &&Exchange| call.from == Caller::Node(node);
@@ -133,7 +136,8 @@ impl History {
             }
             let requests =
                 calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
-            // Some candidates vote for themselves with a call, which may come after those to the others.
+            // Some candidates vote for themselves by calling their own `request_vote()`, possibly after the other
+            // nodes.
             let has_voted = |call: &Exchange| match call.to == node {
                 true => call.is_truthy() && call.ended_at < Some(second.at),
                 false => call.ended_at.is_some(),
@@ -149,7 +153,8 @@ impl History {
         None
     }
 
-    /// The node becomes the leader though nobody has voted for it, and both others have refused its newest request.
+    /// Detects a node that becomes the leader although it has never received a vote, and both other nodes refused its
+    /// last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
         let is_to_others = |call: &&Exchange| call.from == Caller::Node(node) && call.to != node;
@@ -158,7 +163,7 @@ impl History {
         let leader_call = calls
             .clone()
             .find(|call| reports_leader(call) || (is_to_others(call) && call.request.method == "heartbeat"))?;
-        // Before it answers is_leader(), it may ask for votes again.
+        // The node may start another election before it replies to `is_leader()`, so use the time of the reply.
         let leader_since = if reports_leader(leader_call) { leader_call.ended_at? } else { leader_call.at };
         let requests = calls.filter(is_to_others).filter(|call| call.is_vote_request() && call.at < leader_since);
         let last_request = &requests.clone().last()?.request;
@@ -183,7 +188,8 @@ impl History {
         Violation::new(node, RULE_RETURN_VALUE, message, [(call, "")])
     }
 
-    /// Several nodes run, and none has called another one for long. `None` if they may talk in a way that is not seen.
+    /// Detects that several nodes are running but have made no calls for [`MAX_SILENCE`]. Returns `None` if they may be
+    /// communicating in an untraceable way.
     pub fn check_silence(&self, now: f64) -> Option<Violation> {
         let since = now - MAX_SILENCE;
         let running = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
@@ -194,21 +200,21 @@ impl History {
         is_silent.then(|| Violation { rule: RULE_ELECTION_TIMEOUT, message, evidence: Vec::new() })
     }
 
-    /// A custom call in this time, in which the string may be encoded. `None`: there is no custom call, or another call
-    /// carries the string as it is.
+    /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
+    /// time range, or if any call in it contains `text` literally.
     pub fn find_opaque_call(&self, since: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
         let custom_call = self.peer_calls(since.clone()).find(|call| call.is_custom())?;
         (!self.peer_calls(since).any(|call| call.carries(text))).then_some(custom_call)
     }
 
-    /// The calls between two nodes that begin in this time.
+    /// Returns the calls between two different nodes that started in the time range.
     pub fn peer_calls(&self, since: RangeFrom<f64>) -> impl Iterator<Item = &Exchange> + Clone {
-        // The calls are in the order of their times.
+        // The calls are sorted by start time.
         let first = self.calls.partition_point(|call| call.at < since.start);
         self.calls[first..].iter().filter(|call| matches!(call.from, Caller::Node(from) if from != call.to))
     }
 
-    /// The client hears True for its string, and no follower has accepted it.
+    /// Detects that the client got True for a string that no follower accepted.
     pub fn check_unreplicated_ack(&self, client_call: &Exchange) -> Option<Violation> {
         let text = client_call.appended_text().filter(|_| client_call.is_truthy())?;
         let calls_with_string: Vec<_> = self.peer_calls(client_call.at..).filter(|call| call.carries(text)).collect();
@@ -230,14 +236,14 @@ impl History {
         Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), evidence)
     }
 
-    /// The node listens at localhost alone, so other containers could not call it.
+    /// Detects a node that listens only on localhost, where other containers could not reach it.
     pub fn check_localhost_only(&self, node: NodeId) -> Option<Violation> {
         let is_localhost_only = matches!(self.nodes.get(&node), Some(NodeState::LocalhostOnly));
         let message = format!("{node} listens only on localhost, so other containers cannot reach it");
         is_localhost_only.then(|| Violation { rule: RULE_SERVE_ON_PORT, message, evidence: Vec::new() })
     }
 
-    /// The broken rules of a run in real time.
+    /// Returns the violations of a run in real time.
     pub fn check_live(&self, now: f64) -> Vec<Violation> {
         self.check_nodes().chain(self.check_newest_string(now)).collect()
     }
@@ -251,12 +257,13 @@ impl History {
             .flatten()
     }
 
-    /// The broken rules of a story. It chooses when each message arrives, so no time limit counts.
+    /// Returns the violations of a story (a scripted run in virtual time). The story decides when each message arrives,
+    /// so no time limits apply.
     pub fn check_story(&self) -> Vec<Violation> {
         let client_calls = self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_STRINGS);
         let is_traceable = |call: &&Exchange| call.appended_text().is_some_and(|text| self.is_traceable(call, text));
         let check_missed_delivery = |append: &Exchange| {
-            // Only if all nodes have run since the string came.
+            // Check delivery only if no node has been started, stopped or faulted since the append.
             let others =
                 self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
             others.copied().find_map(|node| self.check_delivery(append, node, f64::INFINITY))
@@ -268,15 +275,15 @@ impl History {
         localhost_violations.chain(self.check_nodes()).chain(string_violations).collect()
     }
 
-    /// Whether the calls between the nodes would show this string of the client, if its leader passes it on.
+    /// Returns true if the string would be visible in the recorded calls when the leader forwards it.
     fn is_traceable(&self, client_call: &Exchange, text: &str) -> bool {
         is_simple_string(text)
             && self.untraceable_warning.is_none()
             && self.find_opaque_call(client_call.at.., text).is_none()
     }
 
-    /// Judges the newest string of the client, if it came in a quiet time: in the last seconds before it no other
-    /// string was under way, and nothing was done to the nodes.
+    /// Checks the replication of the client's latest string, but only if it followed a quiet period: for
+    /// [`MAX_HEARTBEAT_INTERVAL`], no other append was pending and no node was started, stopped or faulted.
     fn check_newest_string(&self, now: f64) -> Option<Violation> {
         let mut appends =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
@@ -286,7 +293,7 @@ impl History {
         if previous_ended_at >= quiet_since || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
             return None;
         }
-        // A call that carries it may still be under way, or may belong to an earlier request with the same string.
+        // A call with the string may still be in flight, or may belong to an earlier append of the same string.
         let is_repeated = appends.any(|call| call.carries(text));
         if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.is_traceable(append, text) {
             return None;
@@ -302,7 +309,8 @@ impl History {
             .or_else(|| followers.into_iter().find_map(|node| self.check_delivery(append, node, now)))
     }
 
-    /// The client has heard True. Since then the leader has called this node twice, and never with the string.
+    /// Detects that `node` missed a committed string: since the client got True, the leader has sent the node at least
+    /// two heartbeats, and no call has carried the string.
     fn check_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
         let text = append.appended_text().filter(|_| append.is_truthy())?;
         let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
@@ -322,7 +330,7 @@ impl History {
         )
     }
 
-    /// Warnings for the page: why the nodes may not work, or cannot be judged.
+    /// Returns the warnings for the page: reasons why the nodes may not work, or cannot be checked.
     pub fn warnings(&self) -> String {
         let died_since_start =
             |(node, at): &(&NodeId, &f64)| self.started_at.get(node).is_some_and(|started| started < at);
@@ -339,7 +347,7 @@ impl History {
         dead_thread.into_iter().chain(untraceable).chain(self.forbidden_imports()).collect::<Vec<_>>().join("; ")
     }
 
-    /// A warning if the file imports packages that happen to be installed on this machine.
+    /// Returns a warning if the file imports third-party packages that happen to be installed on this machine.
     pub fn forbidden_imports(&self) -> Option<String> {
         let names = self.external_imports.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         (!names.is_empty()).then(|| format!("it imports {names}: {STDLIB_ONLY_HINT}"))

@@ -1,3 +1,5 @@
+//! Tests the detection of rule violations by a student's nodes (`rules.rs`), using scripted call histories.
+
 use std::time::Duration;
 
 use raft_lab::http::xml_rpc::MethodCall;
@@ -6,13 +8,14 @@ use raft_lab::wire::fault::Fault;
 use super::*;
 use crate::exam::student::history::RunEvent;
 
-/// The broken rules of a run. All nodes start at second 0, and each line of the run is one of these:
-/// - `TIME FROM>TO METHOD ARGUMENTS = ANSWER`: a call. It ends after 0.1 s. With `TIME-END` it ends at END.
+/// Returns the violation messages for a scripted run. All nodes start at second 0. Each line has one of these forms:
+/// - `TIME FROM>TO METHOD ARGUMENTS = RESPONSE`: a call that takes 0.1 s, or that ends at END if TIME is `START-END`.
+///   The response `-` means none, and `Fault` means an exception. In a string, `_` stands for a space.
 /// - `TIME start NODE`
 /// - `TIME pause NODE SECONDS`
 fn violations(script: &str) -> Vec<String> {
     let mut history = History::default();
-    let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("{word} is no node")));
+    let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("invalid node ID: {word}")));
     let parse_value = |word: &str| match word {
         "True" | "False" => Value::Bool(word == "True"),
         _ => word.parse().map_or_else(|_| Value::Text(word.trim_matches('\'').replace('_', " ")), Value::Int),
@@ -22,7 +25,7 @@ fn violations(script: &str) -> Vec<String> {
     for line in starts.into_iter().chain(script.lines().map(str::trim).filter(|line| !line.is_empty())) {
         let words: Vec<&str> = line.split(' ').collect();
         let (time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
-        now = time.parse().unwrap_or_else(|_| panic!("{line}: no time"));
+        now = time.parse().unwrap_or_else(|_| panic!("invalid time in line: {line}"));
         let ended_at = Some(end_time.parse().unwrap_or(now + 0.1));
         if let [_, "start", id] = words[..] {
             history.started_at.insert(parse_node(id), now);
@@ -54,6 +57,7 @@ fn violations(script: &str) -> Vec<String> {
         let number = history.calls.len();
         history.calls.push(Exchange { number, at: now, from, to: parse_node(to), request: call, ended_at, response });
     }
+    // Check 2 s after the last line, when no message can still be in flight.
     now += 2.0;
     history.check_live(now).into_iter().chain(history.check_silence(now)).map(|violation| violation.message).collect()
 }
@@ -74,7 +78,7 @@ fn detects_violations() {
             &format!("{ELECTION_WON}32 client>1 is_leader = True"),
             "3 nodes are running, but none has called another for 25 s",
         ),
-        // Python takes each number but 0 for a yes.
+        // Python treats any non-zero number as true.
         ("7 exam>1 request_vote 5 2 = 5\n8 exam>1 request_vote 5 3 = 5", "node_1 votes twice in term 5"),
         (
             "7 1>1 request_vote 1 1 = True\n7 1>2 request_vote 1 1 = False\n8 3>1 request_vote 1 3 = True",
@@ -115,45 +119,47 @@ fn accepts_correct_runs() {
     let after_append = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
     for script in [
         ELECTION_WON.to_string(),
-        // Less than 25 s have passed since a node was started or paused. The exception came before node_2 was started
-        // again.
+        // The next two runs are silent, but for less than 25 s after a restart or a pause. In the first run, the
+        // exception precedes the restart of node_2 and no longer counts.
         "8 1>2 heartbeat 1 '' = Fault\n16 start 2\n38 client>1 is_leader = True".to_string(),
         format!("{ELECTION_WON}12 pause 1 20\n40 client>1 is_leader = True"),
-        // node_2 was started again and has forgotten its vote, as the lab allows.
+        // node_2 restarts and loses its vote, which the lab allows.
         "7 1>2 request_vote 1 1 = True\n8 start 2\n9 3>2 request_vote 1 3 = True".to_string(),
-        // The same candidate asks again, and another one in the next term.
+        // The same candidate asks twice, and a different candidate asks in the next term.
         "7 1>2 request_vote 1 1 = True\n8 1>2 request_vote 1 1 = True\n9 3>2 request_vote 2 3 = True".to_string(),
-        // The candidate comes first, then the term.
+        // The parameters are swapped: the candidate comes first, then the term.
         "7 1>2 request_vote 1 5 = True\n8 3>2 request_vote 3 5 = True".to_string(),
-        // node_1 votes for itself with a call, and this call came after its vote for node_3.
+        // node_1 requests its own vote with a call, but only after it has voted for node_3.
         "7 1>2 request_vote 1 1 = False\n7 3>1 request_vote 1 3 = True\n8 1>1 request_vote 1 1 = False".to_string(),
-        // node_3 does not answer. By the lab's template, a candidate may count only the nodes that answer.
+        // node_3 does not reply. The lab's template allows a candidate to count only the nodes that reply.
         "7 1>2 request_vote 1 1 = False\n7 1>3 request_vote 1 1 = -\n8 1>2 heartbeat '' = True".to_string(),
-        // node_1 was asked whether it leads, was paused, and stood for election again before it could answer.
+        // node_1 receives `is_leader()`, is paused, and wins a new election before it replies.
         "7 1>2 request_vote 1 1 = False\n7 1>3 request_vote 1 1 = False\n8-14 client>1 is_leader = True
         13 1>2 request_vote 2 1 = True"
             .to_string(),
-        // node_1 has led before, and only the first election that a node wins is judged.
+        // node_1 was the leader before, and only a node's first election win is checked.
         format!(
             "{ELECTION_WON}20 1>2 request_vote 3 1 = False\n20 1>3 request_vote 3 1 = False\n21 1>2 heartbeat '' = True"
         ),
+        // node_3 receives the string but rejects it.
         after_append("14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = False\n16 1>3 heartbeat '' = True"),
-        // A node was started a moment before the string, or has heard no heartbeat since.
+        // node_3 restarted just before the append.
         format!("{ELECTION_WON}13 start 3\n14 client>1 leader_receive_log 'SET_5' = True"),
+        // node_3 has received only one heartbeat since the append.
         after_append("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
-        // A node was paused when the string came.
+        // A node was paused when the string was appended.
         format!(
             "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True"
         ) + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
-        // The leader cuts off blanks.
+        // The leader strips trailing spaces.
         after_append("").replace("'SET_5'", "'SET_5_'")
             + "14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True",
         // The string may be encoded in a custom call: here it is "SET 5" in Base64.
         after_append("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
-        // Followers may have had the same string before.
+        // The followers may already have the string from an earlier append.
         format!("{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")
             + "\n9 1>3 heartbeat 'SET_5' = True\n15 client>1 leader_receive_log 'SET_5' = True",
-        // The leader answers the client with False.
+        // The leader returns False to the client.
         format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = False"),
     ] {
         assert_eq!(violations(&script), [""; 0], "{script}");

@@ -23,53 +23,53 @@ use std::path::Path;
 /// An exception that a node has printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrintedException {
-    /// `KeyError (line 45, in beats): 3`
+    /// The exception with its location, such as `KeyError (line 45, in beats): 3`.
     pub text: String,
-    /// No code has caught the exception, so it ends its thread.
+    /// True if the exception was not caught, and so terminated its thread.
     pub ends_thread: bool,
 }
 
-/// What a line of a node's output is.
+/// The classification of a line in a node's output.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LineKind {
-    /// No part of a traceback.
+    /// A line that is not part of a traceback.
     Text,
-    /// The head of a traceback; or a place in the student's file or in a module beside it, and the code there.
+    /// The header of a traceback, or a line of a stack frame in the student's file or in a module next to it.
     StudentCode,
-    /// A place in Python's own modules, and the code there.
+    /// A line of a stack frame in library code.
     LibraryCode,
     /// The last line of a traceback.
     Exception(PrintedException),
 }
 
-/// What has been read of a traceback. Other threads may print between its lines.
+/// The state of the traceback parser. Other threads may print between the lines of a traceback.
 #[derive(Default)]
 pub struct Traceback {
-    /// Whether its last line was [`LineKind::StudentCode`]. `None` outside of a traceback.
+    /// Whether the last traceback line was [`LineKind::StudentCode`], or `None` outside a traceback.
     in_student_code: Option<bool>,
-    /// The last place in the student's file: ` (line 45, in beats)`.
+    /// The innermost location in the student's code so far, such as ` (line 45, in beats)`.
     location: String,
     ends_thread: bool,
-    /// The lines have the margin of an exception group.
+    /// True inside an exception group, where each line has a left margin.
     in_group: bool,
 }
 
 impl Traceback {
-    /// Reads the next line that a node prints. `file` is the student's file.
+    /// Classifies the next line of a node's output. `file` is the student's file.
     pub fn read(&mut self, line: &str, file: &Path) -> LineKind {
         let indented = line.strip_prefix("  ").unwrap_or_default().trim_start();
         let after_margin = indented.strip_prefix("| ");
         let is_group = after_margin
             .is_some_and(|text| text.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
         if is_group || indented.ends_with("Exception Group Traceback (most recent call last):") {
-            // The group itself is not reported: its exceptions follow.
+            // Report only the exceptions inside the group, not the group itself.
             (self.in_group, self.in_student_code) = (true, Some(true));
             return LineKind::StudentCode;
         }
         match after_margin {
             Some(after_margin) if self.in_group => self.read_without_margin(after_margin, file),
             None if self.in_group && (indented == "|" || indented.starts_with("+-")) => {
-                // A line with a number begins the next exception. That has no traceback if it was never raised.
+                // A separator with a number starts the next exception, which has no traceback if it was never raised.
                 self.in_student_code = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
                 self.location.clear();
                 LineKind::StudentCode
@@ -81,14 +81,15 @@ impl Traceback {
         }
     }
 
-    /// Reads a line without the margin of a group.
+    /// Classifies a line from which the margin of an exception group, if any, has been removed.
     fn read_without_margin(&mut self, line: &str, file: &Path) -> LineKind {
         let location = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
         match (self.in_student_code, location) {
             _ if line.ends_with("Traceback (most recent call last):") => {
                 (self.in_student_code, self.location) = (Some(true), String::new());
             }
-            // The traceback of a syntax error has no head, and its place names no function.
+            // Only a syntax error has a frame without a traceback header, and that frame names no function. Any other
+            // frame outside a traceback is ordinary output.
             (None, Some((_, position))) if position.contains(", in ") => return self.read_text(line),
             (_, Some((path, position))) => {
                 let in_student_code = in_student_code(Path::new(path), file);
@@ -110,8 +111,9 @@ impl Traceback {
     }
 
     fn read_text(&mut self, line: &str) -> LineKind {
-        // `Exception in thread Thread-1 (beats):` comes before the first of several tracebacks. Between two of them
-        // stands "During handling of the above exception, another exception occurred:".
+        // `Exception in thread Thread-1 (beats):` precedes only the first of several chained tracebacks. So
+        // `ends_thread` must survive the separator "During handling of the above exception, another exception
+        // occurred:".
         if line.ends_with(':') {
             self.ends_thread |= line.contains("Exception in thread ");
         } else if self.in_student_code.is_none() && !line.is_empty() {
@@ -121,7 +123,8 @@ impl Traceback {
     }
 }
 
-/// Whether a place is in the student's file or in a module beside it. Python itself may be installed in that folder.
+/// Returns true if `location` is the student's file or a module under its directory. Python itself may be installed in
+/// that directory, and is excluded.
 fn in_student_code(location: &Path, file: &Path) -> bool {
     let relative = file.parent().and_then(|dir| location.strip_prefix(dir).ok());
     let is_library_component = |component: &str| component.starts_with("python3") || component == "lab_network.py";
@@ -129,7 +132,7 @@ fn in_student_code(location: &Path, file: &Path) -> bool {
         .is_some_and(|relative| !relative.iter().any(|component| is_library_component(&component.to_string_lossy())))
 }
 
-/// Whether a line begins with the name of an exception, like `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
+/// Returns true if the line starts with an exception name, such as `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
 fn is_exception(line: &str) -> bool {
     let name = line.split(": ").next().unwrap_or_default();
     name.starts_with(|c: char| c.is_alphabetic() || c == '_')
@@ -142,7 +145,8 @@ mod tests {
 
     const FILE: &str = "/home/jane/node.py";
 
-    /// The lines of this output that are shown, and the exceptions among them; those that end a thread with a `!`.
+    /// Returns the lines that are not library frames, and the exceptions. An exception that ends its thread has the
+    /// suffix `!`.
     fn parse_output(output: &str) -> (Vec<&str>, Vec<String>) {
         let (mut traceback, mut shown_lines, mut exceptions) = (Traceback::default(), Vec::new(), Vec::new());
         for line in output.lines() {

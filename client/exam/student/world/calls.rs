@@ -1,4 +1,9 @@
-//! Routes calls between held nodes. Each message stays in flight until the story delivers or drops it.
+//! Routes calls between *held* nodes: a student's nodes that run in virtual time, controlled by a *story* (a script of
+//! commands). Each message stays in flight until the story delivers or drops it.
+//!
+//! Processes receive one-line commands, which `held/network.py` handles: `come` (incoming connection), `hear` (data),
+//! `datagram`, `close` and `lose` (timeout). In these commands, the caller's end of a connection is numbered `2 *
+//! connection_id`, and the callee's end `2 * connection_id + 1`.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, Manner};
@@ -9,13 +14,14 @@ use super::{RESPONSE_TICKS, StoryError, World};
 use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
-/// Shows bytes that are no XML-RPC as a call.
+/// Represents bytes that are not XML-RPC as a call, for display.
 fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {
     MethodCall { method: method.to_string(), params: vec![Value::Text(String::from_utf8_lossy(bytes).into_owned())] }
 }
 
 impl World {
-    /// A process looks for another node, or calls it at a port. The answer is for `held/network.py`.
+    /// Resolves `target` for a process, and connects to it if `port` is given. Returns the reply for `held/network.py`:
+    /// `gone` (unknown name), `refused`, or `there` with the caller's end of the new connection, if any.
     pub fn resolve(&mut self, caller: NodeId, pid: u32, target: NodeId, port: Option<u16>) -> String {
         let is_cut = caller != target && self.cuts.contains(&(caller, target));
         let state = match self.history.nodes.get(&target).filter(|_| !is_cut) {
@@ -29,13 +35,14 @@ impl World {
         let is_open = match state {
             NodeState::Stub(_) => port == LAB_PORT,
             NodeState::LocalhostOnly if port == LAB_PORT && caller != target => false,
+            // The second part of the key is `is_udp`.
             _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
         if is_open {
             return format!("there {}", 2 * self.connect(Caller::Node(caller), pid, target, port));
         }
         if port != LAB_PORT {
-            // If the caller serves this port itself, so would the node for which the story answers.
+            // All nodes run the same file. If the caller serves this port, the node behind the stub would serve it too.
             let is_served_by_stub =
                 matches!(state, NodeState::Stub(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
             let warning = if is_served_by_stub {
@@ -54,7 +61,8 @@ impl World {
         self.counters.last_id
     }
 
-    /// Gives the connection to the process that serves its port, unless it has it already. Returns that process.
+    /// Assigns the connection to the process that serves its port, unless it is already assigned. Returns the process
+    /// ID.
     pub fn accept(&mut self, connection_id: u64) -> Option<u32> {
         let connection =
             self.connections.get_mut(&connection_id).filter(|connection| !connection.responses.is_closed)?;
@@ -69,7 +77,7 @@ impl World {
         Some(pid)
     }
 
-    /// Takes the bytes that one end of a connection has sent. Empty: that end has closed it.
+    /// Handles bytes sent from one end of a connection. Empty `data` means that this end has been closed.
     pub fn on_data(&mut self, connection_id: u64, from_callee: bool, at: f64, data: &[u8]) -> Result<(), StoryError> {
         self.charge_bytes(data.len())?;
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
@@ -127,7 +135,7 @@ impl World {
         self.send(HeldMessage::new(to, from, kind, call, connection_id, message.bytes))
     }
 
-    /// One end is closed. The other one learns it when no message is under way on the connection.
+    /// Handles the closing of one end. The other end is notified once no message is in flight on the connection.
     fn on_close(&mut self, connection_id: u64, by_callee: bool) {
         let in_flight = self.in_flight.iter().filter(|message| message.connection == connection_id);
         let is_drained = in_flight.clone().next().is_none();
@@ -136,7 +144,7 @@ impl World {
             let open_calls: Vec<usize> = connection.pending_calls.drain(..).collect();
             open_calls.into_iter().for_each(|call| self.record_response(call, None, None));
         } else {
-            // The caller no longer waits for its answers.
+            // The caller has stopped waiting for its responses.
             let calls = in_flight.filter(|message| message.kind == MessageKind::Call).map(|message| message.call);
             let open_calls: Vec<usize> = connection.pending_calls.iter().copied().chain(calls).collect();
             let at = self.next_event_time(None);
@@ -150,12 +158,12 @@ impl World {
         }
     }
 
-    /// Whether a message to this node is under way on the connection.
+    /// Returns true if a message to node `to` is in flight on the connection.
     fn has_in_flight(&self, connection_id: u64, to: NodeId) -> bool {
         self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
     }
 
-    /// Tells the caller, the called node, or both that the connection is closed.
+    /// Notifies the caller, the callee, or both that the connection is closed.
     fn notify_closed(&mut self, connection_id: u64, at_caller: bool, at_callee: bool) {
         let Some(&HeldConnection { from, to, caller_pid, callee_pid, .. }) = self.connections.get(&connection_id)
         else {
@@ -171,7 +179,8 @@ impl World {
         }
     }
 
-    /// Records the start of a call. `local_time` is the calling or receiving node, and the time on its clock.
+    /// Records the start of a call, and returns its number. `local_time` holds the calling or receiving node and the
+    /// time on its clock.
     pub fn record_call(
         &mut self,
         from: Caller,
@@ -181,14 +190,14 @@ impl World {
     ) -> usize {
         let (at, number) = (self.next_event_time(local_time), self.history.calls.len());
         self.history.calls.push(Exchange { number, at, from, to, request, ended_at: None, response: None });
-        // The page shows a call of the examiner only when it is answered.
+        // The web page shows the examiner's calls only once they have a response.
         if from != Caller::Examiner {
             self.history.events.push((at, RunEvent::CallStarted(number)));
         }
         number
     }
 
-    /// Records the answer to a call, or that there will be none.
+    /// Records the end of a call, with or without a response.
     fn record_response(&mut self, call: usize, response: Option<MethodResponse>, local_time: Option<(NodeId, f64)>) {
         let at = self.next_event_time(local_time);
         let Some(exchange) = self.history.call_mut(call).filter(|call| call.ended_at.is_none()) else { return };
@@ -204,10 +213,11 @@ impl World {
             return Ok(());
         }
         self.in_flight.push(message);
+        // Enforce the limit on messages in flight.
         self.charge_bytes(0)
     }
 
-    /// Gives the message to its receiver, which acts on it when it next runs.
+    /// Delivers the message to its receiver, which processes it when it next runs.
     pub fn deliver(&mut self, message: HeldMessage) -> Result<(), StoryError> {
         let HeldMessage { to, call, .. } = message;
         let length = message.bytes.len();
@@ -277,11 +287,11 @@ impl World {
         self.send(HeldMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
     }
 
-    /// Loses the message. The caller gets a timeout at once.
+    /// Drops the message. The caller gets an immediate timeout.
     pub fn drop_message(&mut self, message: HeldMessage) {
         let at = self.next_event_time(None);
         match message.kind {
-            // The called node does not know that its answer is lost.
+            // The callee's response stays in the history, although the caller never receives it.
             MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
             _ => self.record_response(message.call, None, None),
         }
@@ -292,12 +302,12 @@ impl World {
         }
     }
 
-    /// Closes the connections of processes that have ended.
+    /// Closes the connections of processes that have exited.
     pub fn close_connections_of(&mut self, pids: &[u32]) {
         for connection_id in self.connections.keys().copied().collect::<Vec<_>>() {
             let Some(connection) = self.connections.get_mut(&connection_id) else { continue };
             if pids.contains(&connection.caller_pid) {
-                // Messages that the ended process has sent may still arrive.
+                // Messages that the process sent before it exited may still arrive.
                 (connection.caller_pid, connection.requests.is_closed) = (0, true);
                 self.notify_closed(connection_id, false, true);
             } else if pids.contains(&connection.callee_pid) {
@@ -307,7 +317,7 @@ impl World {
         }
     }
 
-    /// Whether the node has a call to answer, other than is_leader().
+    /// Returns true if the node has received a call, other than `is_leader()`, to which it has not yet responded.
     pub fn has_unanswered_call(&self, node: NodeId) -> bool {
         let mut open_calls = self
             .connections
@@ -317,14 +327,14 @@ impl World {
         open_calls.any(|call| self.history.calls[*call].request.method != "is_leader")
     }
 
-    /// The node whose answer this one waits for.
+    /// Returns the peer from which `node` is awaiting a response.
     pub fn awaited_node(&self, node: NodeId) -> Option<NodeId> {
         let is_waiting = |(connection_id, connection): &(&u64, &HeldConnection)| {
             let is_open = !connection.pending_calls.is_empty()
                 || self.in_flight.iter().any(|message| message.connection == **connection_id);
             connection.from == Caller::Node(node) && !connection.requests.is_closed && is_open
         };
-        // A datagram may be a request, or the answer to one.
+        // A datagram may be either a request or a response.
         let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
         let peer_of = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
         self.connections
@@ -334,7 +344,8 @@ impl World {
             .or_else(|| datagrams.find_map(peer_of))
     }
 
-    /// The first message under way that is no vote request, as a story names it: `1->3.2`.
+    /// Returns the first in-flight message that is not a vote request, in story syntax: `1->3.2` is the second message
+    /// from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
         let is_request =
@@ -345,7 +356,7 @@ impl World {
         Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
     }
 
-    /// Cuts these links, and loses the messages that are under way there.
+    /// Cuts the links, and drops the messages that are in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
         for (id, fault) in self.cuts.cut(links) {
             self.record_disruption(id, RunEvent::Fault(id, fault));
@@ -355,7 +366,7 @@ impl World {
         dropped.into_iter().for_each(|message| self.drop_message(message));
     }
 
-    /// Ends the cuts of these links.
+    /// Restores the links.
     pub fn heal(&mut self, links: &[Direction]) {
         for (id, fault) in self.cuts.heal(links) {
             self.record_disruption(id, RunEvent::Fault(id, fault));
@@ -372,10 +383,11 @@ impl World {
         self.charge_bytes(data.len())?;
         let now = self.node(from).now;
         let call = self.record_call(Caller::Node(from), to, raw_call("datagram", &data), Some((from, now)));
+        // A datagram has no connection, so its connection ID is 0.
         self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call, 0, data))
     }
 
-    /// Calls a node as the client or the examiner. The call arrives at once.
+    /// Calls a node as the client or the examiner. The call is delivered immediately.
     pub fn call_node(
         &mut self,
         caller: Caller,
@@ -387,6 +399,7 @@ impl World {
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
         let now = self.node(to).now;
         let call = self.record_call(caller, to, call, Some((to, now)));
+        // The caller is not a node, so its process ID is 0.
         let connection = self.connect(caller, 0, to, LAB_PORT);
         let message = HeldMessage::new(to, to, MessageKind::Call, call, connection, message.bytes);
         self.deliver_call(message)?;

@@ -1,4 +1,6 @@
-//! Parses and checks a story's claims (assertions) about a student's nodes, such as `see 1: request_vote(1, 2) = True`.
+//! Parses and checks *claims* about a student's nodes. A claim is an assertion in a *story* (a script of commands),
+//! such as `see 1: request_vote(1, 2) = True`. Most claims are matched against the lines of the run, which show calls
+//! and output.
 
 use std::sync::Arc;
 
@@ -11,26 +13,26 @@ use super::{StoryError, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallClaim {
-    /// `never …`: no line may match.
+    /// True for a `never` claim, which requires that no line matches.
     never: bool,
-    /// Each of these nodes must have such a line. `None`: any node.
+    /// The nodes that must each have a matching line, or `None` if any node will do.
     sources: Option<Vec<NodeId>>,
     pattern: Pattern,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Pattern {
-    /// A part of a line.
+    /// A substring of a line.
     Text(String),
-    /// A call, perhaps with its answer, as [`normalize_call`] writes it.
+    /// A call with an optional response, in the form that [`normalize_call`] returns.
     Call(String),
-    /// The node says in is_leader() that it leads, or makes a call that only a leader makes.
+    /// The node returns True from `is_leader()`, or makes a call that only a leader makes.
     Leads,
-    /// Exactly one node leads now, and if a node is given, it is this one.
+    /// There is currently exactly one leader. If a node is given, it must be that leader.
     Leader(Option<NodeId>),
-    /// The node has this string now, in memory or in a file.
+    /// The node currently stores this string, in memory or in a file.
     Has(String),
-    /// A client has appended this string, like `"SET 5"`, and has heard True or not.
+    /// The client has appended this quoted string, such as `"SET 5"`. The flag states whether the reply was True.
     Append(String, bool),
 }
 
@@ -46,7 +48,7 @@ impl ReadClaim for CallClaim {
                 _ => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(Some(members.one_node(node)?)) }),
             };
         }
-        // Names end at the first colon, unless it belongs to a call or a text.
+        // The node names end at the first colon, unless that colon is inside a call or a quoted text.
         let (before, after) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let (sources, pattern) = match names[..] {
@@ -63,7 +65,7 @@ impl ReadClaim for CallClaim {
     }
 }
 
-/// `"SET 5"`, `request_vote(1, 2)`, `request_vote(1, 2) = True`
+/// Parses a pattern such as `leads`, `has "SET 5"`, `"SET 5"`, `request_vote(1, 2)` or `request_vote(1, 2) = True`.
 fn parse_pattern(text: &str) -> Result<Pattern, String> {
     let text = text.trim();
     if text == "leads" {
@@ -90,7 +92,7 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
     }
 }
 
-/// `append "SET 5" ok`
+/// Parses a pattern such as `append "SET 5" ok`.
 fn parse_append(text: &str) -> Result<Pattern, String> {
     let (request, reply) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), reply) {
@@ -99,15 +101,15 @@ fn parse_append(text: &str) -> Result<Pattern, String> {
     }
 }
 
-/// Writes a call in one form, so that all its spellings are equal: with `"` for each quote, and without blanks outside
-/// of strings.
+/// Normalises a call for comparison: converts single quotes to double quotes, and removes whitespace outside strings.
 fn normalize_call(text: &str) -> String {
     let mut strings = Strings::default();
     let text = text.replace('\'', "\"");
     text.chars().filter(|c| strings.step(*c) || !c.is_whitespace()).collect()
 }
 
-/// The node (`None`: a client) and the text of a line like `12:00:07.000 node_1 request_vote(1, 1)`.
+/// Splits a line such as `12:00:07.000 node_1 request_vote(1, 1)` into its node and its text. The node is `None` for
+/// the client, which is named `web` in these lines.
 fn split_line(line: &str) -> Option<(Option<NodeId>, &str)> {
     let mut words = line.splitn(3, ' ');
     let (name, text) = (words.nth(1)?, words.next()?);
@@ -125,13 +127,15 @@ impl Pattern {
             Pattern::Leader(_) | Pattern::Has(_) => false,
             Pattern::Leads => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
             Pattern::Append(string, is_ok) => {
+                // `asked` marks an append that is still pending.
                 let reply = line.strip_prefix(&format!("append {string}: "));
                 reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *is_ok)
             }
         }
     }
 
-    /// A line that does not match but is similar, like the same call with another answer. The error shows it.
+    /// Returns true if the line is similar enough to show in an error message, such as the same call with a different
+    /// response.
     fn is_near_match(&self, line: &str) -> bool {
         match self {
             Pattern::Text(_) | Pattern::Leads | Pattern::Leader(_) | Pattern::Has(_) => false,
@@ -142,7 +146,7 @@ impl Pattern {
 }
 
 impl CallClaim {
-    /// Judges a claim with `has` by asking the nodes. `None`: this is another claim.
+    /// Checks a `has` claim by searching the nodes' memory and files. Returns `None` for any other kind of claim.
     pub fn check_memory(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
         let Pattern::Has(string) = &self.pattern else { return Ok(None) };
         for node in self.sources.iter().flatten() {
@@ -157,7 +161,7 @@ impl CallClaim {
         Ok(Some(Finding::Holds(Vec::new())))
     }
 
-    /// Judges the claim by all lines until now, and by the nodes that lead now.
+    /// Checks the claim against all lines so far and the current `leaders`.
     pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
         if let Pattern::Leader(node) = self.pattern {
             return match leaders {

@@ -1,4 +1,4 @@
-//! Executes story commands on held nodes.
+//! Executes the commands of a *story*, a script with lines such as `crash 1`, on a student's nodes in virtual time.
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, Messages, network};
@@ -11,7 +11,7 @@ use super::{RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
-/// How long `timer` lets a node's own time pass at most, in seconds.
+/// The maximum time by which the command `timer` advances a node's clock.
 const MAX_TIMER_SECONDS: f64 = 60.0;
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T, StoryError> {
@@ -25,6 +25,7 @@ fn unsupported<T>(reason: &str) -> Result<T, StoryError> {
 impl World {
     pub fn execute(&mut self, instruction: &Instruction<CallClaim>) -> Result<(), StoryError> {
         match instruction {
+            // Narration, quiz questions and assertions do not affect the nodes.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
             Instruction::Lab { .. } => {
@@ -75,7 +76,7 @@ impl World {
         self.finish_step()
     }
 
-    /// Ends a line of a story: the nodes act on the messages, and say whether they lead.
+    /// Completes a story line: lets the nodes process their messages, and polls their `is_leader()`.
     pub fn finish_step(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         self.poll_leaders()
@@ -90,7 +91,7 @@ impl World {
         }
     }
 
-    /// Lets the node's own time pass until it calls another one.
+    /// Advances the node's clock until it calls another node.
     fn run_until_call(&mut self, id: NodeId) -> Result<(), StoryError> {
         self.ensure_running(id)?;
         let end = self.node(id).now + MAX_TIMER_SECONDS;
@@ -108,7 +109,7 @@ impl World {
         self.run_until_responded()
     }
 
-    /// Delivers all messages, and then those that they cause.
+    /// Delivers all messages, including those that are sent in response.
     fn deliver_all(&mut self) -> Result<(), StoryError> {
         for _ in 0..MAX_STEPS_PER_INSTANT {
             if self.in_flight.is_empty() {

@@ -1,4 +1,5 @@
-//! Defines the simulated connections between held nodes, and the messages they carry.
+//! Defines the simulated connections between *held* nodes, and the messages they carry. Held nodes are a student's
+//! nodes that run in virtual time, controlled by a *story* (a script of commands).
 
 use std::collections::VecDeque;
 
@@ -9,10 +10,10 @@ use raft_lab::types::NodeId;
 use crate::exam::student::history::Caller;
 use crate::exam::student::http_message::HttpMessage;
 
-/// The lab's port.
+/// The port on which the lab requires each node to listen.
 pub const LAB_PORT: u16 = 1234;
-/// While a story lets time pass for all nodes, they run in rounds of this length, in seconds. What a node sends arrives
-/// in the next round.
+/// When a story advances time for all nodes, they run in rounds of this length. A message arrives in the round after it
+/// was sent.
 pub const ROUND_SECONDS: f64 = 0.01;
 
 pub fn rounds_to_seconds(rounds: u64) -> f64 {
@@ -23,14 +24,14 @@ pub struct HeldConnection {
     pub from: Caller,
     pub to: NodeId,
     pub port: u16,
-    /// The process IDs at both ends. 0: none.
+    /// The process IDs at the two ends. 0 means that the end has no process.
     pub caller_pid: u32,
     pub callee_pid: u32,
-    /// What the caller has sent.
+    /// Data sent by the caller.
     pub requests: ByteStream,
-    /// What the called node has sent.
+    /// Data sent by the callee.
     pub responses: ByteStream,
-    /// The numbers of the delivered calls that have no answer yet.
+    /// The sequence numbers of the calls that were delivered but have no response yet.
     pub pending_calls: VecDeque<usize>,
 }
 
@@ -45,7 +46,7 @@ impl HeldConnection {
     }
 }
 
-/// The bytes from one end that are not yet a whole message.
+/// Buffers the bytes from one end of a connection until they form a complete message.
 #[derive(Default)]
 pub struct ByteStream {
     pub bytes: Vec<u8>,
@@ -54,13 +55,13 @@ pub struct ByteStream {
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum MessageKind {
-    /// One node calls another one.
+    /// A request from the caller.
     Call,
-    /// `keep_alive`: the connection stays open for more calls.
+    /// A response from the callee. `keep_alive` is true if the connection stays open for further calls.
     Response { keep_alive: bool },
-    /// The called node sends something for which the caller has not asked, like a greeting. It has no answer.
+    /// Data that the callee sends without a request, such as a greeting. It gets no response.
     Unsolicited,
-    /// It has no answer.
+    /// A UDP datagram. It gets no response.
     Datagram(DatagramPorts),
 }
 
@@ -70,23 +71,23 @@ pub struct DatagramPorts {
     pub to: u16,
 }
 
-/// A message under way.
+/// A message in flight.
 #[derive(Clone, Debug)]
 pub struct HeldMessage {
     pub id: u64,
     pub from: NodeId,
     pub to: NodeId,
     pub kind: MessageKind,
-    /// The number of its [`Exchange`](crate::exam::student::history::Exchange).
+    /// The sequence number of the call's [`Exchange`](crate::exam::student::history::Exchange) in the history.
     pub call: usize,
-    /// The round in which it arrives, if the story lets time pass for all nodes.
+    /// The round in which the message arrives if the story advances time for all nodes.
     pub arrival_round: u64,
     pub connection: u64,
     pub bytes: Vec<u8>,
 }
 
 impl ByteStream {
-    /// The next whole message. If the bytes are no HTTP, they count as one message.
+    /// Removes and returns the next complete message. If the buffered bytes are not HTTP, they count as one message.
     pub fn next_message(&mut self) -> Option<HttpMessage> {
         let head = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
         let head = String::from_utf8_lossy(&self.bytes[..head]).to_ascii_lowercase();
@@ -95,7 +96,7 @@ impl ByteStream {
             first if !first.contains("http/1") => {
                 HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true }
             }
-            // An answer without a length ends with its connection.
+            // A response without a length ends when the connection closes.
             first if first.starts_with("http/") && !has_length && !self.is_closed => return None,
             _ => HttpMessage::read(&mut &self.bytes[..]).ok()??,
         };

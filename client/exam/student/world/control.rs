@@ -1,4 +1,5 @@
-//! The control connection to each process of a held node. The Python side is `held/control.py`.
+//! The control connection to each process of a student's node that runs in virtual time. The Python side is
+//! `held/control.py`. A message is one line of words, optionally followed by a payload.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -11,23 +12,23 @@ use raft_lab::wire::socket;
 
 use super::connections::DatagramPorts;
 
-/// How long a process may take to connect.
+/// The time that a new process may take to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long it may then take for its first message.
+/// The time that a process may take to send its first message after it has connected.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a process may run without a message. `held/control.py` reports it much earlier, unless one thread of the
-/// process keeps all others from running.
+/// The time that a process may run without sending a message. `held/control.py` normally reports a stuck process much
+/// earlier, unless one thread blocks all the others.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most bytes that may follow the line of a message.
+/// The maximum size of the payload that follows the line of a message.
 const MAX_PAYLOAD_BYTES: usize = 4 * 1024 * 1024;
 
-/// The port to which the processes connect.
+/// The listener to which the processes connect.
 pub struct ControlListener {
     listener: TcpListener,
     pub port: u16,
     /// The password that a process must send in its first message.
     pub token: String,
-    /// New connections for which [`wait_for`](Self::wait_for) was not yet called.
+    /// Accepted connections that no call to [`wait_for`](Self::wait_for) has requested yet.
     unclaimed: Vec<ControlConnection>,
 }
 
@@ -39,7 +40,7 @@ impl ControlListener {
         Ok(ControlListener { listener, port, token, unclaimed: Vec::new() })
     }
 
-    /// Waits for the connection of this process.
+    /// Waits until the process `pid` has connected.
     pub fn wait_for(&mut self, pid: u32) -> io::Result<ControlConnection> {
         let started_at = Instant::now();
         loop {
@@ -72,45 +73,45 @@ impl ControlListener {
     }
 }
 
-/// A message from a process. Times are those of its node.
+/// A message from a process. Times are on the clock of the process's node.
 #[derive(Debug, PartialEq)]
 pub enum ProcessMessage {
     /// The first message: the token and the process ID.
     Hello(String, u32),
-    /// All threads wait until a message comes, or until the next timer ends at `next_timer`. `None`: there is no timer.
-    /// `has_called`: the node has called another one. `made_progress`: a thread has run since the last such message.
+    /// All threads are blocked until a message arrives or `next_timer` expires. `has_called` is true if the node has
+    /// called another node. `made_progress` is true if a thread has run since the previous `Idle`.
     Idle { now: f64, next_timer: Option<f64>, has_called: bool, made_progress: bool },
-    /// Bytes of its standard output or errors.
+    /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
-    /// The program flushes its output, so a container shows its lines at once.
+    /// The program flushed its output, so its lines would appear immediately in a container.
     Flushed,
-    /// Asks whether another node runs, and whether it can be called at this port.
+    /// A request to resolve another node's name and, if a port is given, to connect to that port.
     Resolve(NodeId, Option<u16>),
-    /// The process listens on this port. `is_local`: at localhost alone.
+    /// The process listens on this port. `is_local` is true if it listens only on localhost.
     Listening { port: u16, is_udp: bool, is_local: bool },
     /// The process no longer listens on this port.
     PortClosed { port: u16, is_udp: bool },
-    /// For the first time, the program accepts a connection to the lab's port.
+    /// The program accepted its first connection on the lab's port (1234).
     Accepted,
-    /// The program has connected this end, and waits before it sends anything.
+    /// The program opened this end of a connection, and is waiting before it sends any data.
     Connected { end: u64 },
-    /// Bytes from this end of a connection. Empty: the process has closed it.
+    /// Data sent from this end of a connection. Empty `data` means that the process closed the connection.
     Sent { end: u64, at: f64, data: Vec<u8> },
     /// A datagram to another node.
     Datagram { to: NodeId, ports: DatagramPorts, data: Vec<u8> },
-    /// The answer to the question whether the process has a string.
+    /// The result of searching the process's memory and files for a string.
     SearchResult(bool),
-    /// The file imports this module, which is not part of Python.
+    /// The student's file imported this module, which is not in Python's standard library.
     Imported(String),
     /// The process has started a child process with this ID.
     Forked(u32),
-    /// Asks whether this child process has ended; 0: whether any one has.
+    /// A query whether the child process with this ID has exited. The ID 0 means any child.
     PollChild(u32),
-    /// The node exchanges data in a way that cannot be seen here.
+    /// The node exchanges data in a way that cannot be recorded. Contains a description.
     Untraceable(String),
-    /// The node does what cannot be held.
+    /// The node did something that virtual time does not support. Contains a description.
     Unsupported(String),
-    /// The process has ended.
+    /// The process has exited.
     Exited,
 }
 
@@ -124,13 +125,13 @@ pub struct ControlConnection {
 }
 
 impl ControlConnection {
-    /// Sends one line of words.
+    /// Sends `line`, followed by a newline.
     pub fn send_line(&mut self, line: &str) {
         self.send(format!("{line}\n").as_bytes());
     }
 
     pub fn send(&mut self, bytes: &[u8]) {
-        // An error means that the process has ended. The next `receive` returns that.
+        // A write error means that the process has exited, which the next `receive` reports.
         let _ = self.stream.write_all(bytes);
     }
 
@@ -155,7 +156,7 @@ impl ControlConnection {
         }
     }
 
-    /// The next message, if all of it has come.
+    /// Removes and returns the next message, if the buffer contains all of it.
     fn next_message(&mut self) -> Option<ProcessMessage> {
         let line_end = self.buffer.iter().position(|byte| *byte == b'\n')?;
         let line = String::from_utf8_lossy(&self.buffer[..line_end]).into_owned();

@@ -1,5 +1,5 @@
-//! Starts held nodes by forking one Python process, `held/fork_server.py`. This is faster than starting a new
-//! interpreter for each node.
+//! Starts a student's nodes for a run in virtual time by forking one Python process, `held/fork_server.py`. This is
+//! faster than starting a new interpreter for each node.
 
 use std::env;
 use std::fs;
@@ -16,24 +16,26 @@ macro_rules! files {
     ($($name:literal)*) => { &[$((concat!("held/", $name), include_str!(concat!("../held/", $name)))),*] };
 }
 
-/// The modules that run in each node before the student's file.
+/// The names and sources of the Python modules that implement virtual time. Each node loads them before the student's
+/// file.
 const HELD_MODULES: &[(&str, &str)] = files! { "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
-/// `sitecustomize.py`, for a second Python that a node starts with `multiprocessing`.
+/// Loads these modules in an interpreter that a node spawns with `multiprocessing`.
 const SITECUSTOMIZE_PY: &str = "import os
 if 'HELD' in os.environ:
     from held import processes
     processes.spawned()
 ";
-/// Makes `held/waits.py` run the nodes as on macOS. In a build with debug assertions, tests can set it on Linux.
+/// Selects the macOS mode of `held/waits.py`, which uses only `select` and `poll`, and starts each node in a new
+/// interpreter. In a build with debug assertions, tests can set it on Linux.
 const PORTABLE_WAITS_ENV_VAR: &str = "HELD_PLAIN";
-/// This environment variable gives the nodes another random seed, for tests.
+/// Lets tests give the nodes a different random seed.
 const SEED_ENV_VAR: &str = "HELD_SEED";
 /// The versions of Python with which all tests pass.
 const SUPPORTED_VERSIONS: &str = "3.6 to 3.14";
 
 pub struct ForkServer {
     python: Child,
-    /// When it closes, all nodes end.
+    /// The server's standard input. Closing it terminates all nodes.
     commands: Option<ChildStdin>,
     responses: BufReader<ChildStdout>,
     pub temp_dir: TempDir,
@@ -54,16 +56,17 @@ impl ForkServer {
         command.envs([
             ("LANG", "C.UTF-8"),
             NO_PROXY,
-            // As in a container, whatever this machine's time zone is.
+            // Use UTC as a container does, regardless of the host's time zone.
             ("TZ", "UTC0"),
             ("PYTHON_VERSION", &python.version),
             ("PYTHONIOENCODING", "utf-8"),
-            // With this, a Python set has the same order in each run.
+            // Make the iteration order of Python sets the same in every run.
             ("PYTHONHASHSEED", "0"),
             (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
             (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
         ]);
-        // Python also looks for modules in its working directory, where the student's file may have the name of one.
+        // Python also searches its working directory for modules. In the user's directory, a student's file could
+        // shadow one of them.
         command.env("PYTHONPATH", &temp_dir.path).current_dir(&temp_dir.path);
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut python = spawned.map_err(|error| spawn_error("python3", &error))?;
@@ -88,7 +91,8 @@ impl ForkServer {
         }
     }
 
-    /// Starts a node, and returns its process ID. A tab or an end of line would end a word.
+    /// Starts a node, and returns its process ID. Arguments must not contain tabs or newlines, which are the protocol's
+    /// separators.
     pub fn fork(&mut self, arguments: &[&str]) -> io::Result<u32> {
         if arguments.iter().any(|argument| argument.contains(['\t', '\n'])) {
             return Err(io::Error::other("the path of the file contains a tab or a newline"));
@@ -97,9 +101,9 @@ impl ForkServer {
         self.read_response()?.parse().map_err(|_| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// Ends a node with all that it has started.
+    /// Terminates a node and all its child processes.
     pub fn kill(&mut self, pid: u32) {
-        // An error means that the fork server has ended, and all nodes with it.
+        // An error means that the fork server has exited, which also terminates all nodes.
         let _ = self.send(&format!("end\t{pid}\n"));
     }
 

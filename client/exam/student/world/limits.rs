@@ -1,21 +1,24 @@
-//! Aborts a story whose nodes exceed the limits on messages, output or run time.
+//! Aborts a *story* (a scripted run of a student's nodes in virtual time) that exceeds the limits on messages, output
+//! or run time. Run time is measured in *turns*: one turn runs one process until all its threads are blocked.
 
 use super::{Counters, Limits, MB, StoryError, World, abort_run};
 
-/// How many times the processes of a story may run. Nodes that wake up 20 times per second reach it after half an hour.
+/// The maximum number of turns in a story. Nodes that wake up 20 times per second reach it after half an hour of
+/// virtual time.
 const MAX_TURNS: usize = 100_000;
 const MAX_IN_FLIGHT: usize = 1_000;
-/// How many messages may arrive, or processes run, while no time passes. With more, the nodes never come to rest.
+/// The maximum number of deliveries or turns while no time passes. Beyond this, the nodes are assumed to be in a
+/// livelock.
 pub const MAX_STEPS_PER_INSTANT: usize = 10_000;
 
 impl World {
-    /// Counts time that the client itself spends on the story, as if processes had run this many times.
+    /// Charges work that this program does for the story as an equivalent number of turns, and checks all limits.
     pub fn charge_turns(&mut self, turns: usize) -> Result<(), StoryError> {
         self.counters.turns += turns;
         self.charge_bytes(0)
     }
 
-    /// Counts these bytes, and ends a story that takes too much.
+    /// Adds `bytes` to the total that the nodes have sent and printed, and checks all limits. Pass 0 to check only.
     pub fn charge_bytes(&mut self, bytes: usize) -> Result<(), StoryError> {
         self.counters.bytes += bytes;
         let Limits { bytes: max_bytes, prints: max_prints } = self.limits;

@@ -1,13 +1,14 @@
-//! Runs a student's nodes deterministically, in virtual time. Such nodes are called *held*: time advances only when the
-//! story says so, and each message stays in flight until the story delivers or drops it. The same story therefore
-//! always produces the same run.
+//! Runs a student's nodes deterministically, in virtual time, under the control of a *story* (a script of commands such
+//! as `crash 1`). Such nodes are called *held*: time advances only on a command, and each message stays in flight until
+//! the story delivers or drops it. The same story therefore always produces the same run.
 //!
 //! Each node loads the Python modules in `../held` before the student's file. They let only one thread run at a time,
 //! and report the node as *idle* when all its threads are blocked.
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
 //! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
-//! - `player` plays stories: `commands` executes commands, `claims` checks claims, and `version` detects file changes.
+//! - `player` plays stories: `commands` executes commands, `claims` checks assertions, and `version` detects file
+//!   changes.
 //! - `limits` aborts a story that uses too many resources.
 
 mod calls;
@@ -40,25 +41,26 @@ use super::page_writer::PageWriter;
 use super::processes::Python;
 use crate::terminal::output::Failure;
 
-/// The time between two events of the history, in seconds. It is so short because a node may print thousands of lines.
+/// The minimum time between two events in the history, in seconds. It is tiny because a node may print thousands of
+/// lines.
 const EVENT_SPACING: f64 = 1e-6;
-/// A step of a node's own time while it starts or owes an answer, in seconds.
+/// The step, in seconds, by which a node's clock advances while the node is starting or has a call to respond to.
 const TICK: f64 = 0.05;
-/// The most ticks that a node may take for its answers after a message has arrived.
+/// The maximum number of ticks that a node may take to respond after a message has arrived.
 const RESPONSE_TICKS: usize = 20;
 const MB: usize = 1024 * 1024;
 
-/// Why a story cannot go on.
+/// The reason why a story cannot continue.
 #[derive(Debug)]
 pub enum StoryError {
-    /// Its next line cannot be carried out.
+    /// The next line of the story cannot be executed.
     InvalidLine(String),
-    /// The whole run does not count: no node has started, or one does something that cannot be held.
+    /// The whole run is invalid: no node has started, or a node did something that virtual time does not support.
     InvalidRun(String),
 }
 
 impl StoryError {
-    /// The first words of the message if a node cannot be held.
+    /// The prefix of the messages from [`abort_run`].
     pub const INVALID_RUN_PREFIX: &str = "Nothing was checked: ";
 }
 
@@ -66,31 +68,31 @@ fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
     Err(StoryError::InvalidRun(format!("{}{reason}", StoryError::INVALID_RUN_PREFIX)))
 }
 
-/// A node of the student. While it is stopped its time stands still.
+/// One of the student's nodes. Its clock does not advance on its own while it is stopped.
 #[derive(Default)]
 pub struct HeldNode {
-    /// Its own time, in seconds.
+    /// The time on the node's own clock, in seconds.
     pub now: f64,
-    /// How many seconds it is ahead of the common time.
+    /// The number of seconds by which the node's clock is ahead of the shared clock.
     clock_offset: f64,
-    /// It has called another node since it last began to run.
+    /// True if the node has called another node since the start of the last [`World::run_node`].
     pub has_called: bool,
-    /// The connections to its processes. When the first process ends, all others end too, as in a container. `None`
-    /// while [`World::wait_until_idle`] uses the connection.
+    /// The control connections to the node's processes. As in a container, all processes exit when the first one does.
+    /// An element is `None` while [`World::wait_until_idle`] is using the connection.
     processes: Vec<Option<ControlConnection>>,
-    /// Processes that have ended, until their parents wait for them.
+    /// Child processes that have exited, but that their parents have not yet reaped.
     exited_pids: Vec<u32>,
-    /// The messages that each process gets when it next runs.
+    /// The queued messages for each process ID, which are sent when the process next runs.
     inbox: BTreeMap<u32, Vec<u8>>,
-    /// The process that serves each port, and whether the port is for datagrams.
+    /// Maps `(port, is_udp)` to the ID of the process that serves the port.
     ports: BTreeMap<(u16, bool), u32>,
     start_count: u64,
     has_flushed: bool,
-    /// It has accepted a connection to the lab's port.
+    /// True if the node has accepted a connection on the lab's port (1234).
     pub has_accepted_connection: bool,
-    /// How many of its [`RESPONSE_TICKS`] are left.
+    /// The number of [`RESPONSE_TICKS`] that the node has left.
     response_ticks: usize,
-    /// `None` until it is started.
+    /// `None` until the node has been started.
     output: Option<HeldOutput>,
 }
 
@@ -99,47 +101,49 @@ impl HeldNode {
         !self.processes.is_empty()
     }
 
-    /// When its next timer ends.
+    /// Returns the time at which the node's next timer expires.
     fn next_timer(&self) -> Option<f64> {
         self.processes.iter().flatten().filter_map(|process| process.next_timer).min_by(f64::total_cmp)
     }
 }
 
-/// How much the nodes of a story may send and print.
+/// Limits on the traffic and the output of the nodes in one story.
 #[derive(Clone, Copy)]
 pub struct Limits {
     bytes: usize,
-    /// How many times they may print. That takes more of the processor's time than the bytes do.
+    /// The maximum number of writes to the output. Their number costs more CPU time than their size does.
     prints: usize,
 }
 
 impl Limits {
-    /// The page shows each line.
+    /// The limits for the web page. The size limit is low because the page displays every line.
     pub const PAGE: Limits = Limits { bytes: 2 * MB, prints: usize::MAX };
     pub const EXAM: Limits = Limits { bytes: 64 * MB, prints: 50_000 };
 }
 
-/// Counters since the story began.
+/// Cumulative counters since the start of the story.
 #[derive(Default)]
 struct Counters {
-    /// The common time, in units of [`ROUND_SECONDS`](connections::ROUND_SECONDS).
+    /// The time on the shared clock, in units of [`ROUND_SECONDS`](connections::ROUND_SECONDS).
     rounds: u64,
     /// The time of the last event. No two events have the same time.
     last_event_at: f64,
-    /// The last number of a connection or a message.
+    /// The last ID assigned to a connection or a message.
     last_id: u64,
     bytes: usize,
     prints: usize,
+    /// The number of times that a process has been resumed.
     turns: usize,
 }
 
+/// The simulated cluster: the nodes, their clocks, and the network between them.
 pub struct World {
     fork_server: ForkServer,
     listener: ControlListener,
     pub python: Arc<Python>,
-    /// The student's own file, with its whole path.
+    /// The absolute path of the student's original file.
     pub file: PathBuf,
-    /// The number of this story. Each story has its own folder.
+    /// The sequence number of the current story. Each story has its own directory.
     story_number: u64,
     nodes: BTreeMap<NodeId, HeldNode>,
     pub history: History,
@@ -148,7 +152,6 @@ pub struct World {
     connections: BTreeMap<u64, HeldConnection>,
     cuts: Cuts,
     counters: Counters,
-    /// How much the nodes may send and print in this story.
     pub limits: Limits,
 }
 
@@ -172,7 +175,7 @@ impl World {
         })
     }
 
-    /// Ends all nodes, and forgets the story.
+    /// Terminates all nodes, and resets the state for a new story.
     pub fn clear(&mut self) {
         for process in self.nodes.values().filter_map(|node| node.processes.first()?.as_ref()) {
             self.fork_server.kill(process.pid);
@@ -196,23 +199,24 @@ impl World {
         self.nodes.entry(id).or_default()
     }
 
-    /// Why no node runs any more. `None`: a node still runs.
+    /// Returns the reason why all nodes have exited, or `None` if any node is still running.
     pub fn exit_reason(&self) -> Option<&str> {
         let exception = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
         (!self.nodes.values().any(HeldNode::is_running)).then(|| exception.unwrap_or("its nodes exit immediately"))
     }
 
-    /// The common time, in seconds since the story began. Each later event has a later time.
+    /// Returns the time on the shared clock, in seconds since the start of the story. No future event has an earlier
+    /// time.
     pub fn now(&self) -> f64 {
         self.counters.last_event_at.max(rounds_to_seconds(self.counters.rounds))
     }
 
-    /// A port that the node serves instead of the lab's.
+    /// Returns a TCP port that the node serves, to diagnose a node that does not serve the lab's port.
     pub fn other_port(&self, id: NodeId) -> Option<u16> {
         self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
     }
 
-    /// Whether lines would come late in a container, because no node flushes its output.
+    /// Returns true if no node has flushed its output, so that its lines would appear late in a container.
     pub fn is_output_buffered(&self) -> bool {
         !self.nodes.values().any(|node| node.has_flushed)
     }
@@ -221,7 +225,8 @@ impl World {
         self.history.leaders(self.now())
     }
 
-    /// The time of a new event. If it belongs to a node, `local_time` has the node's own time.
+    /// Allocates the time for a new event. If the event belongs to a node, `local_time` holds that node and the time on
+    /// its clock.
     fn next_event_time(&mut self, local_time: Option<(NodeId, f64)>) -> f64 {
         self.counters.last_event_at =
             rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + EVENT_SPACING);
@@ -231,7 +236,7 @@ impl World {
         self.counters.last_event_at
     }
 
-    /// Records an event of the node. `now` is its own time.
+    /// Records an event of the node. `now` is the time on the node's clock.
     pub fn record(&mut self, node: NodeId, now: f64, event: RunEvent) {
         let at = self.next_event_time(Some((node, now)));
         self.history.events.push((at, event));
@@ -243,14 +248,14 @@ impl World {
         self.history.record_disruption(at, event);
     }
 
-    /// Adds to the history what the node prints at its own time `now`.
+    /// Records output of the node. `now` is the time on the node's clock.
     fn feed_output(&mut self, id: NodeId, now: f64, data: &[u8]) {
         for event in self.node(id).output.as_mut().map(|output| output.feed(data)).unwrap_or_default() {
             self.record_output(id, now, event);
         }
     }
 
-    /// Takes text without an end of line as a whole line.
+    /// Records any unterminated output of the node as a complete line.
     pub fn flush_output(&mut self, id: NodeId) {
         let node = self.node(id);
         if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(HeldOutput::flush)) {

@@ -1,4 +1,6 @@
-//! Plays stories against a student's file, for both the page and the text output of `client play FILE.py`.
+//! Plays stories against a student's file, for both the web page and the text output of `client play FILE.py`. A
+//! *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in it. A *step* is the number of a
+//! story line, starting at 1.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,25 +24,26 @@ use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
-/// Judging a claim by this many lines counts as one turn of a process.
+/// For the run-time limit in `limits.rs`, checking a claim against this many lines costs as much as resuming a process
+/// once.
 const LINES_PER_TURN: usize = 100;
-/// The longest message that is shown.
+/// The maximum displayed length of a message.
 const MAX_SHOWN_CHARS: usize = 160;
 
-/// What the story has done so far.
+/// The results of the story so far.
 #[derive(Default)]
 pub struct Run {
-    /// The lines of the page, each with the number of the story's line that caused it.
+    /// The lines for the page, each with the step that caused it.
     pub lines: Vec<(usize, TapeLine)>,
-    /// All messages, also those that are no longer under way.
+    /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
-    /// The claims that do not hold: the number of the story's line, and why.
+    /// The step and the error message of each failed claim.
     pub failed_claims: Vec<(usize, String)>,
-    /// The broken rules, each also as the page shows it.
+    /// The violations of the lab's rules, each with its JSON for the page.
     violations: Vec<(Violation, Json)>,
-    /// Why the story cannot go on.
+    /// The reason why the story cannot continue.
     pub error: Option<String>,
-    /// Nothing counts, see [`StoryError::InvalidRun`].
+    /// True after a [`StoryError::InvalidRun`]. No violations are reported for such a run.
     is_invalid: bool,
 }
 
@@ -50,12 +53,12 @@ impl Run {
     }
 }
 
-/// Plays stories with the held nodes of one file.
+/// Plays stories on nodes that run one student's file in virtual time.
 pub struct StudentPlayer {
     world: World,
-    /// The version of the file with which the story began, see [`file_version`].
+    /// The [`file_version`] at the start of the story.
     version: String,
-    /// The lines of the story that were carried out.
+    /// The story lines that have been executed.
     executed: Vec<String>,
     pub run: Run,
 }
@@ -67,12 +70,12 @@ impl StudentPlayer {
         Ok(StudentPlayer { world, version, executed, run })
     }
 
-    /// Plays another file from now on.
+    /// Sets the student's file for subsequent stories.
     pub fn set_file(&mut self, file: PathBuf) {
         self.world.file = file;
     }
 
-    /// The held world, for `client exam`. The next story begins anew.
+    /// Gives `client exam` direct access to the world. The next story then starts from scratch.
     pub fn world(&mut self) -> &mut World {
         self.version.clear();
         &mut self.world
@@ -82,14 +85,14 @@ impl StudentPlayer {
         self.world.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// Plays the story. If it continues the last one, only the new lines are carried out.
+    /// Plays the story. If it extends the previous story, only the new lines are executed.
     pub fn run_story(&mut self, text: &str) {
         let Story { lines, wrong } = read_story::<CallClaim>(text);
         let version = file_version(&self.world.file);
         let is_continuation = self.executed.len() <= lines.len()
             && self.executed.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
             && version == self.version;
-        // A wrong line may have been carried out in part.
+        // Start over after an error, because the failed line may have been partly executed.
         if !is_continuation || self.run.error.is_some() {
             self.world.clear();
             (self.version, self.run) = (version, Run::default());
@@ -102,7 +105,7 @@ impl StudentPlayer {
                     StoryError::InvalidLine(reason) => line.error_message(&reason),
                     StoryError::InvalidRun(reason) => {
                         self.run.is_invalid = true;
-                        // A node may be in an endless loop.
+                        // Terminate the nodes, because one of them may be in an infinite loop.
                         self.world.clear();
                         reason
                     }
@@ -143,7 +146,7 @@ impl StudentPlayer {
         result
     }
 
-    /// Adds what has happened to the run, and judges it.
+    /// Adds the new events and messages to the run, and checks for rule violations.
     fn collect_events(&mut self, step: usize) {
         let (world, run) = (&mut self.world, &mut self.run);
         ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
@@ -163,7 +166,7 @@ impl StudentPlayer {
         });
     }
 
-    /// The messages that are under way now, each as a line.
+    /// Returns one line of text for each message that is currently in flight.
     pub fn in_flight_lines(&self) -> impl Iterator<Item = String> {
         let in_flight = self.run.message_log.messages.iter().filter(|message| message.gone.is_none());
         in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
@@ -189,6 +192,7 @@ impl Player for StudentPlayer {
         };
         let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
         let lines = run.lines.iter().map(|(step, line)| (*step, line));
+        // Only levels (puzzle stories) have a goal, so the middle element is `None`.
         let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
         if let Json::Object(members) = &mut response {
             let extra = members! { version: &*self.version, void: run.is_invalid };

@@ -1,4 +1,5 @@
-//! Starts and stops the processes of held nodes.
+//! Starts and stops the processes of *held* nodes: a student's nodes that run in virtual time. A *tick* is a 50 ms step
+//! of a node's clock.
 
 use std::{fs, io};
 
@@ -11,14 +12,14 @@ use crate::exam::student::held_output::HeldOutput;
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::net::thread::spawn_error;
 
-/// The time between the starts of two nodes, in seconds, as with containers. It is no whole number of ticks, so loops
-/// that sleep for a tick do not all wake at the same moment.
+/// The delay between the starts of two nodes, in seconds, which imitates containers. It is not a multiple of a tick, so
+/// that loops that sleep for one tick do not wake up simultaneously on all nodes.
 const START_STAGGER: f64 = 0.13;
-/// The most ticks until a new node serves. That is less than an election timeout.
+/// The maximum number of ticks to wait for a new node to start serving. This is shorter than an election timeout.
 const MAX_STARTUP_TICKS: usize = 100;
 
 impl World {
-    /// Starts these nodes with the file as it is now.
+    /// Starts the nodes with the current version of the student's file.
     pub fn start(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
         for id in nodes {
             self.launch(*id)
@@ -27,7 +28,7 @@ impl World {
             self.history.started_at.insert(*id, self.counters.last_event_at);
             self.wait_until_idle(*id, 0)?;
         }
-        // Some files need some time until they serve.
+        // Some nodes take a while to start serving.
         for tick in 0..=MAX_STARTUP_TICKS {
             for id in nodes {
                 if matches!(self.history.nodes.get(id), Some(NodeState::Starting)) {
@@ -81,16 +82,17 @@ impl World {
         self.close_connections_of(&pids);
     }
 
-    /// The story answers for the node from now on.
+    /// Stops the node, and replaces it with a stub that sends fixed replies.
     pub fn replace_with_stub(&mut self, id: NodeId, behaviour: Manner) {
         self.stop(id);
         self.record_disruption(id, RunEvent::Started(id));
         self.history.nodes.insert(id, NodeState::Stub(behaviour));
-        // Only started nodes are judged.
+        // Only the nodes in `started_at` are checked for rule violations.
         self.history.started_at.remove(&id);
     }
 
-    /// Adds a message for a process of the node, which gets it when it next runs.
+    /// Queues a message for a process of the node, to be sent when the process next runs. A `pid` of 0 means no
+    /// process.
     pub fn enqueue(&mut self, node: NodeId, pid: u32, line: &str, data: &[u8]) {
         if pid != 0 && self.node(node).is_running() {
             let inbox = self.node(node).inbox.entry(pid).or_default();

@@ -1,4 +1,6 @@
-//! Schedules held nodes and advances virtual time, for one node or for all. A *turn* runs one process until it is idle.
+//! Schedules *held* nodes (a student's nodes in virtual time), and advances time for one node or for all. A *turn* runs
+//! one process until it is *idle*, meaning that all its threads are blocked. The shared clock advances in *rounds* of
+//! 10 ms, and each node also has its own clock.
 
 use std::time::Duration;
 
@@ -12,13 +14,13 @@ use super::{HeldNode, StoryError, TICK, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState};
 
-/// A margin for rounding errors of times, in seconds. The errors are much smaller.
+/// The tolerance for floating-point errors in time calculations. The actual errors are much smaller.
 const EPSILON: f64 = 1e-6;
-/// After this many rounds each node is asked again whether it leads.
+/// The interval at which each node's `is_leader()` is polled.
 const LEADER_POLL_ROUNDS: u64 = 100;
 
 impl World {
-    /// All nodes act on the messages that have arrived. No time passes.
+    /// Lets all nodes process their delivered messages, without advancing time.
     pub fn settle(&mut self) -> Result<(), StoryError> {
         for _ in 0..MAX_STEPS_PER_INSTANT {
             let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inbox.is_empty()) else { return Ok(()) };
@@ -27,15 +29,14 @@ impl World {
         abort_run(format!("the nodes are still busy after {MAX_STEPS_PER_INSTANT} turns"))
     }
 
-    /// Lets the node's own time pass up to this limit. With `stop_on_call`, it stops earlier when the node calls
-    /// another one.
+    /// Advances the node's clock to `limit`. With `stop_on_call`, stops early when the node calls another node.
     pub fn run_node(&mut self, id: NodeId, limit: f64, stop_on_call: bool) -> Result<(), StoryError> {
         self.node(id).has_called = false;
         for _ in 0..MAX_STEPS_PER_INSTANT {
             let node = self.node(id);
             let (now, process_count, is_paused) = (node.now, node.processes.len(), stop_on_call && node.has_called);
             let limit = if is_paused { now } else { limit };
-            // Of several processes, one runs at a time. Time passes only when all are idle.
+            // If the node has several processes, they run one at a time, and time advances only when all are idle.
             let mut progressed = false;
             for index in 0..process_count {
                 self.resume_process(id, index, if process_count == 1 { limit } else { now }, stop_on_call);
@@ -58,7 +59,7 @@ impl World {
         abort_run(format!("{id} is still busy after {MAX_STEPS_PER_INSTANT} turns"))
     }
 
-    /// Delivers the messages of the node to itself. Returns whether there were any.
+    /// Delivers the messages that the node has sent to itself. Returns true if the node has messages to process.
     fn deliver_loopback(&mut self, id: NodeId) -> Result<bool, StoryError> {
         let is_loopback = |message: &mut HeldMessage| message.from == id && message.to == id;
         let messages: Vec<HeldMessage> = self.in_flight.extract_if(.., is_loopback).collect();
@@ -66,6 +67,7 @@ impl World {
         Ok(!self.node(id).inbox.is_empty())
     }
 
+    /// Sends the process its queued messages, and lets it run until its clock reaches `limit`.
     fn resume_process(&mut self, id: NodeId, index: usize, limit: f64, stop_on_call: bool) {
         self.counters.turns += 1;
         let node = self.node(id);
@@ -75,7 +77,8 @@ impl World {
         }
     }
 
-    /// Answers the messages of a process until it is idle or has ended. Returns whether it has done anything.
+    /// Handles the messages from the node's process at `index` until it is idle or exits. Returns true if it made
+    /// progress or exited.
     pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         let Some(mut process) = self.node(id).processes.get_mut(index).and_then(Option::take) else { return Ok(false) };
         let is_alive = self.serve_process(id, &mut process);
@@ -95,9 +98,10 @@ impl World {
         Ok(made_progress || !is_alive)
     }
 
-    /// Returns whether the process still runs.
+    /// Handles the messages from a process until it is idle or exits. Returns true if it is still running.
     fn serve_process(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
         loop {
+            // Check the resource limits.
             self.charge_bytes(0)?;
             match process.receive() {
                 ProcessMessage::Idle { now, next_timer, has_called, made_progress } => {
@@ -118,6 +122,7 @@ impl World {
                 ProcessMessage::Flushed => self.node(id).has_flushed = true,
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
+                // The ends of connection N are numbered 2N (caller) and 2N + 1 (callee).
                 ProcessMessage::Connected { end } => _ = self.accept(end / 2),
                 ProcessMessage::Untraceable(description) => {
                     self.history.untraceable_warning.get_or_insert(format!("{id} {}", plain(&description)));
@@ -152,14 +157,14 @@ impl World {
         }
     }
 
-    /// Lets time pass for all nodes. Messages arrive in the next round.
+    /// Advances time for all nodes. Each message arrives in the round after it was sent.
     pub fn run(&mut self, duration: Duration) -> Result<(), StoryError> {
         let end = self.round_after(duration.as_secs_f64());
         while self.advance(end)? {}
         Ok(())
     }
 
-    /// The number of the round in which so many seconds will have passed.
+    /// Returns the number of the round that is `seconds` from now, rounded up.
     pub fn round_after(&self, seconds: f64) -> u64 {
         self.counters.rounds + (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
     }
@@ -168,13 +173,13 @@ impl World {
         self.counters.rounds
     }
 
-    /// The time since this round.
+    /// Returns the virtual time that has elapsed since `round`.
     pub fn elapsed_since(&self, round: u64) -> Duration {
         Duration::from_millis(10 * (self.counters.rounds - round))
     }
 
-    /// Lets time pass up to and including the next round in which something happens, but not beyond the round `end`.
-    /// Returns false at the end. One long run gives the same result as several short ones.
+    /// Advances time through the next round that has an event, but stops at the start of round `end`. Returns false
+    /// once `end` is reached. One long run gives the same result as several short runs.
     pub fn advance(&mut self, end: u64) -> Result<bool, StoryError> {
         let now = self.counters.rounds;
         for node in self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(now) + node.clock_offset) {
@@ -192,7 +197,7 @@ impl World {
             return Ok(false);
         }
         self.set_round(next);
-        // One at a time: a connection closes only after its last message.
+        // Remove one message at a time, because a connection closes as soon as it has no message in flight.
         while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= next) {
             let message = self.in_flight.remove(index);
             self.deliver(message)?;
@@ -202,13 +207,14 @@ impl World {
         }
         let is_busy = |node: &HeldNode| !node.inbox.is_empty() || timer_round(node).is_some_and(|round| round <= next);
         let busy = self.nodes.iter().filter(|(_, node)| is_busy(node));
+        // Each busy node runs until just before the next round.
         let busy: Vec<_> = busy.map(|(id, node)| (*id, node.now + 0.99 * ROUND_SECONDS)).collect();
         self.run_concurrently(&busy)?;
         self.set_round(next + 1);
         Ok(true)
     }
 
-    /// Sets all clocks to the beginning of this round.
+    /// Advances all clocks to the start of `round`.
     fn set_round(&mut self, round: u64) {
         self.counters.rounds = round;
         for node in self.nodes.values_mut() {
@@ -216,8 +222,8 @@ impl World {
         }
     }
 
-    /// Lets these nodes run at the same time, each up to its limit. Their messages are answered in a fixed order, so
-    /// the run is the same each time.
+    /// Runs the nodes concurrently, each up to its time limit. Their messages are handled in a fixed order, so the run
+    /// stays deterministic.
     fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), StoryError> {
         let (single_process, multi_process): (Vec<_>, Vec<_>) =
             nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
@@ -231,8 +237,8 @@ impl World {
         multi_process.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
     }
 
-    /// All nodes act on the messages that have arrived. A node that owes an answer, and does not wait for one, may take
-    /// some ticks of its own time.
+    /// Lets all nodes process their delivered messages. A node that has a call to respond to, and is not itself
+    /// awaiting a response, may advance its clock by its remaining `response_ticks`.
     pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         for id in ALL_NODES {
@@ -247,7 +253,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether a process of the node has this text in memory or in a file, see `held/memory.py`.
+    /// Returns true if a process of the node has `text` in memory or in a file. See `held/memory.py`.
     pub fn has_string(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
         for process in self.node(id).processes.iter_mut().flatten() {
             process.send(format!("has {}\n{text}", text.len()).as_bytes());
@@ -260,12 +266,12 @@ impl World {
         Ok(false)
     }
 
-    /// Asks each node that serves whether it leads.
+    /// Calls `is_leader()` on each node that is serving.
     pub fn poll_leaders(&mut self) -> Result<(), StoryError> {
         let serving = self.history.nodes.iter().filter(|(_, node)| matches!(node, NodeState::Serving(_)));
         for id in serving.map(|(id, _)| *id).collect::<Vec<_>>() {
             let last_poll = self.history.calls.iter().rev().find(|call| call.to == id && call.from == Caller::Examiner);
-            // A busy node is not asked again before it has answered.
+            // Do not poll a node again until it has responded to the previous call.
             if last_poll.is_none_or(|call| call.ended_at.is_some()) {
                 self.call_node(Caller::Examiner, id, "is_leader", Vec::new())?;
             }

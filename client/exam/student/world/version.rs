@@ -4,10 +4,10 @@ use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// How many Python files beside the student's own are checked.
+/// The maximum number of Python modules that are checked besides the student's file.
 const MAX_FILES: usize = 1_000;
 
-/// A text that changes whenever one of these files is saved.
+/// Returns a fingerprint that changes whenever the student's file or one of the modules is saved.
 pub fn file_version(file: &Path) -> String {
     let mut fingerprint = fs::metadata(file).map_or(String::new(), file_stamp);
     let dir = file.parent().unwrap_or(Path::new("."));
