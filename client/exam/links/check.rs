@@ -320,6 +320,11 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn keeps_names_that_resemble_quoted_printable() {
+        let link = solution_link("timer 1\ntimer 2\ntimer 3");
         assert_eq!(check_text(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
         assert_eq!(mail::decode_name("s2 id=41", true), "s2 id=41");
     }
@@ -344,6 +349,11 @@ mod tests {
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
             assert_eq!(rows, ["s1: no link", "s2: not reached; 1 move so far", "s3: no link"], "{header}");
         }
+    }
+
+    #[test]
+    fn does_not_mistake_student_rows_for_header() {
+        let link = solution_link("timer 1");
         for text in ["Müller, Anna\nMeier, Carl\nSchmidt, Bob ", "s1,\ns2,no link yet\ns3,"] {
             assert_eq!(check_text(&format!("{text}{link}")).len(), 3, "{text}");
         }
@@ -382,10 +392,14 @@ mod tests {
         ]) {
             assert!(result.starts_with(expected), "{result}");
         }
-        // A numeric student name could be mistaken for the end of the link above it.
-        let rows = format!("1042\n{unsolved}\n1043\n{unsolved}");
-        assert_eq!(check_text(&rows).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
         let table = format_table(&text, true);
         assert!(table.starts_with("name,level,moves,fewest,result\r\ns1,nobody-wins,,3,"), "{table}");
+    }
+
+    #[test]
+    fn numeric_name_is_not_joined_to_link_above_it() {
+        let link = solution_link("timer 1");
+        let text = format!("1042\n{link}\n1043\n{link}");
+        assert_eq!(check_text(&text).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
     }
 }

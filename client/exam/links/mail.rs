@@ -215,7 +215,7 @@ pub mod tests {
     }
 
     #[test]
-    fn never_joins_lines_of_different_students() {
+    fn restores_wrapped_redirect_without_joining_next_line() {
         // Varying the length moves the line break through every position of the redirect link.
         for length in 0..80 {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
@@ -228,6 +228,10 @@ pub mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn trailing_equals_sign_is_not_always_a_soft_break() {
         let file_link = format!("s1 https://files.example/{}", "x".repeat(40));
         for first in [
             "s1 =".to_string(),

@@ -214,20 +214,29 @@ follower"
     }
 
     #[test]
-    fn detects_uncaught_exceptions_and_ignores_printed_stacks() {
+    fn marks_only_uncaught_exceptions_as_ending_thread() {
         let traceback =
             |error| format!("Traceback (most recent call last):\n  File \"{FILE}\", line 1, in f\n    f()\n{error}\n");
         let (first, second) = (traceback("KeyError: 1"), traceback("Late"));
         let chain_separator = "\nDuring handling of the above exception, another exception occurred:\n\n";
-        let syntax_error = format!("  File \"{FILE}\", line 2\n    def :\n        ^\nSyntaxError: invalid syntax");
         let (uncaught, thread_header) = ("KeyError (line 1, in f): 1!", "Exception in thread Thread-1 (beats):");
         for (output, expected) in [
             (format!("{thread_header}\n{first}{chain_separator}{second}"), vec![uncaught, "Late (line 1, in f)!"]),
             (format!("{thread_header}\n{first}goes on\n{second}"), vec![uncaught, "Late (line 1, in f)"]),
-            (format!("  File \"{FILE}\", line 1, in f\n    traceback.print_stack()\nleader"), vec![]),
-            (syntax_error, vec!["SyntaxError (line 2): invalid syntax"]),
         ] {
             assert_eq!(parse_output(&output).1, expected, "{output}");
         }
+    }
+
+    #[test]
+    fn printed_stack_is_not_an_exception() {
+        let output = format!("  File \"{FILE}\", line 1, in f\n    traceback.print_stack()\nleader");
+        assert_eq!(parse_output(&output).1, Vec::<String>::new());
+    }
+
+    #[test]
+    fn detects_syntax_error_without_traceback_header() {
+        let output = format!("  File \"{FILE}\", line 2\n    def :\n        ^\nSyntaxError: invalid syntax");
+        assert_eq!(parse_output(&output).1, ["SyntaxError (line 2): invalid syntax"]);
     }
 }

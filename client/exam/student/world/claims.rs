@@ -231,6 +231,10 @@ mod tests {
             let claim = parse_claim(false, text).unwrap();
             assert_eq!(claim.check(RUN_LINES.into_iter(), &[]), Finding::Holds(lines), "{text}");
         }
+    }
+
+    #[test]
+    fn unmatched_claim_reports_node_and_nearest_line() {
         let missing = |by, nearest| Finding::Missing { by, nearest };
         for (text, finding) in [
             ("2: request_vote(1, 1) = False", missing(Some(NodeId(2)), Some(2))),
@@ -239,6 +243,10 @@ mod tests {
         ] {
             assert_eq!(parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &[]), finding, "{text}");
         }
+    }
+
+    #[test]
+    fn leader_claim_requires_exactly_one_leader() {
         let failure_reason = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
             parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &leaders).why(|line| RUN_LINES[line])
@@ -247,6 +255,10 @@ mod tests {
         assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
         assert_eq!(failure_reason("leader", &[]).as_deref(), Some("now no node leads"));
         assert_eq!(failure_reason("leader 2", &[1, 2]).as_deref(), Some("now 2 nodes lead"));
+    }
+
+    #[test]
+    fn never_claim_fails_only_on_matching_line() {
         assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check(RUN_LINES.into_iter(), &[]), Finding::Came(5));
         assert_eq!(
             parse_claim(true, "\"rint\"").unwrap().check(RUN_LINES.into_iter(), &[]),
