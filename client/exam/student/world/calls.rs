@@ -213,8 +213,7 @@ impl World {
             return Ok(());
         }
         self.in_flight.push(message);
-        // Enforce the limit on messages in flight.
-        self.charge_bytes(0)
+        self.check_limits()
     }
 
     /// Delivers the message to its receiver, which processes it when it next runs.

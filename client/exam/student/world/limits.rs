@@ -15,12 +15,16 @@ impl World {
     /// Charges work that this program does for the story as an equivalent number of turns, and checks all limits.
     pub fn charge_turns(&mut self, turns: usize) -> Result<(), StoryError> {
         self.counters.turns += turns;
-        self.charge_bytes(0)
+        self.check_limits()
     }
 
-    /// Adds `bytes` to the total that the nodes have sent and printed, and checks all limits. Pass 0 to check only.
+    /// Adds `bytes` to the total that the nodes have sent and printed, and checks all limits.
     pub fn charge_bytes(&mut self, bytes: usize) -> Result<(), StoryError> {
         self.counters.bytes += bytes;
+        self.check_limits()
+    }
+
+    pub fn check_limits(&self) -> Result<(), StoryError> {
         let Limits { bytes: max_bytes, prints: max_prints } = self.limits;
         let reason = match &self.counters {
             Counters { bytes, .. } if *bytes > max_bytes => {

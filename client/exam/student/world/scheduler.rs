@@ -101,8 +101,7 @@ impl World {
     /// Handles the messages from a process until it is idle or exits. Returns true if it is still running.
     fn serve_process(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
         loop {
-            // Check the resource limits.
-            self.charge_bytes(0)?;
+            self.check_limits()?;
             match process.receive() {
                 ProcessMessage::Idle { now, next_timer, has_called, made_progress } => {
                     (process.next_timer, process.made_progress) = (next_timer, made_progress);
