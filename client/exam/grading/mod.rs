@@ -38,7 +38,7 @@ use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
 
 /// The version of the checks. Increment it with every change that can alter the result for a file.
 const EXAM_VERSION: u32 = 5;
-const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_csv };
+const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_exam_csv };
 const PAGE_FILE: OutputKind =
     OutputKind { flag: "--save", name: "a page of client exam", matches: browser::is_standalone_page };
 

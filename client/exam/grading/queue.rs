@@ -151,7 +151,7 @@ impl CheckQueue {
         let warning = player.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
         if let Err(CheckError::Fail(failure)) = &mut result {
             let (started_at, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
-            story::shorten(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
+            story::shrink(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
             let mut shrink_budget = unpoisoned(file.shrink_budget.lock());
             *shrink_budget = shrink_budget.saturating_sub(started_at.elapsed());
             drop(shrink_budget);

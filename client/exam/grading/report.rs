@@ -137,7 +137,7 @@ fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: 
 
 /// Returns true if the text starts with a header from [`csv_header`], of this or an earlier version. A spreadsheet
 /// program may have added a byte order mark.
-pub fn is_csv(text: &str) -> bool {
+pub fn is_exam_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
     row.is_some_and(|(first_columns, last_columns)| {

@@ -60,7 +60,7 @@ pub fn majority(world: &mut World) -> CheckResult {
     // Some nodes wait a few seconds before they count their votes.
     if !trial.wait_until(ELECTION_LIMIT, |trial| trial.leaders() == [STUDENT_NODE])? {
         ensure_standard_vote_replies(&mut trial)?;
-        let leader_line = trial.latest_is_leader_call(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
+        let leader_line = trial.latest_leader_poll(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
         let vote_lines = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
         let message = format!("{STUDENT_NODE} has two of three votes, but does not lead");
         return trial.fail(RULE_MAJORITY, message, vote_lines.into_iter().chain(leader_line).collect(), "see leader");

@@ -52,7 +52,7 @@ pub fn start_trial<'a>(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>
 /// Waits until all running nodes answer `is_leader()`.
 pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     let unresponsive_node =
-        |trial: &Trial| trial.active_nodes().into_iter().find(|node| trial.latest_is_leader_call(*node).is_none());
+        |trial: &Trial| trial.active_nodes().into_iter().find(|node| trial.latest_leader_poll(*node).is_none());
     trial.wait_until(STARTUP_TIMEOUT, |trial| unresponsive_node(trial).is_none() || trial.exited_node().is_some())?;
     let localhost_only =
         trial.active_nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));

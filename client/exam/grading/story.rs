@@ -13,7 +13,7 @@ use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
 /// Removes lines that the story does not need to reproduce the failure. Works from the end, and stops at `deadline`.
-pub fn shorten(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: Instant) {
+pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: Instant) {
     let Some(last_line) = failure.story.last().filter(|last_line| !last_line.starts_with('#')) else { return };
     // If the story ends with a claim, keep the last command and the `run` lines after it, because the claim refers to
     // them.

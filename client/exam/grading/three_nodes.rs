@@ -54,7 +54,7 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
     }
     let leaders = trial.leaders();
     let returns_string = |call: &&Exchange| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
-    if let Some(call) = leaders.iter().filter_map(|node| trial.latest_is_leader_call(*node)).find(returns_string) {
+    if let Some(call) = leaders.iter().filter_map(|node| trial.latest_leader_poll(*node)).find(returns_string) {
         let evidence = vec![call.evidence_line("this must be True or False")];
         return trial.fail(
             rule,
@@ -86,11 +86,11 @@ fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Res
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
     let votes = trial.calls_since(0.0, Exchange::is_vote_request);
-    let is_leader_lines =
-        ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_is_leader_call(node)?.evidence_line("")));
+    let leader_poll_lines =
+        ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_leader_poll(node)?.evidence_line("")));
     evidence_lines(votes[votes.len().saturating_sub(4)..].iter().copied(), "")
         .into_iter()
-        .chain(is_leader_lines)
+        .chain(leader_poll_lines)
         .collect()
 }
 
@@ -331,7 +331,7 @@ pub fn survives(world: &mut World) -> CheckResult {
     if !trial.wait_for_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
         return trial.inconclusive(format!("it contacts no other node in {:.0} s", trial.election_limit()));
     }
-    let first_contact = trial.world.history.failed_lookups[0];
+    let first_contact_at = trial.world.history.failed_lookups[0];
     trial.sleep(3.0)?;
     trial.execute("play 2 votes")?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
@@ -339,7 +339,7 @@ pub fn survives(world: &mut World) -> CheckResult {
     trial.wait_for_replication()?;
     if !(was_elected && is_sole_leader(&trial)) {
         let text = "node_1 first tries to contact a stopped node".to_string();
-        let mut evidence = vec![EvidenceLine { at: first_contact, text, remark: "", line: None }];
+        let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", line: None }];
         evidence.extend(election_evidence(&trial));
         let message = "both others were stopped. Now node_2 is back and would vote for node_1";
         let message = match was_elected {

@@ -91,7 +91,7 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Records a claim that currently holds. `story::shorten` keeps it true when it removes lines from the story.
+    /// Records a claim that currently holds. `story::shrink` keeps it true when it removes lines from the story.
     pub fn add_claim(&mut self, claim: &str) -> Result<(), CheckError> {
         self.record_elapsed()?;
         self.story.push(claim.to_string());
@@ -192,8 +192,8 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the node's latest answered `is_leader()` call, if the reply is still valid.
-    pub fn latest_is_leader_call(&self, node: NodeId) -> Option<&Exchange> {
-        self.world.history.latest_is_leader_call(node, self.now())
+    pub fn latest_leader_poll(&self, node: NodeId) -> Option<&Exchange> {
+        self.world.history.latest_leader_poll(node, self.now())
     }
 
     pub fn leaders(&self) -> Vec<NodeId> {

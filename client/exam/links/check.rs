@@ -300,7 +300,7 @@ mod tests {
         let width_measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), columns_of];
         for name in ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"]
         {
-            for link in mail::tests::filtered_variants(&link).into_iter().chain([link.clone()]) {
+            for link in mail::tests::redirect_variants(&link).into_iter().chain([link.clone()]) {
                 let line = format!("{name} {link}");
                 let mut texts = vec![
                     line.bytes().map(encode_byte).collect(),
@@ -363,7 +363,7 @@ mod tests {
     fn rewritten_links_stay_with_their_students() {
         let (unsolved, solved) = (solution_link("timer 1"), solution_link("timer 1\ntimer 2\ntimer 3"));
         for (unsolved, solved) in
-            mail::tests::filtered_variants(&unsolved).iter().zip(mail::tests::filtered_variants(&solved))
+            mail::tests::redirect_variants(&unsolved).iter().zip(mail::tests::redirect_variants(&solved))
         {
             let rows = check_text(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
@@ -374,9 +374,10 @@ mod tests {
 
     #[test]
     fn reports_one_result_row_per_student() {
-        let (unsolved_long, unsolved) = (solution_link("timer 1\ndeliver\ntimer 2\ntimer 3"), solution_link("timer 1"));
+        let (other_unsolved, unsolved) =
+            (solution_link("timer 1\ndeliver\ntimer 2\ntimer 3"), solution_link("timer 1"));
         let text = format!(
-            "s1 {unsolved_long}\ns2\ns3 {unsolved}\ns4 {}\ns5 http://127.0.0.1:8080/#figure8\ns6 {unsolved}_C3",
+            "s1 {other_unsolved}\ns2\ns3 {unsolved}\ns4 {}\ns5 http://127.0.0.1:8080/#figure8\ns6 {unsolved}_C3",
             &unsolved[..unsolved.len() - 3]
         );
         let actual = check_text(&text);

@@ -8,7 +8,7 @@ pub const MAX_WRAPPED_LINES: usize = 2000;
 /// Mail programs wrap lines at a width in this range. The limit for quoted-printable is 76 (RFC 2045 §6.7).
 pub const WRAP_WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
 /// The maximum number of nested redirects that are unwrapped.
-const MAX_NESTED_FILTERS: usize = 8;
+const MAX_NESTED_REDIRECTS: usize = 8;
 /// The alphabet of base64url (RFC 4648 §5).
 const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 /// The characters that end a redirect link in an email, a table or a web page.
@@ -22,7 +22,7 @@ pub fn lines(text: &str) -> Vec<String> {
     while let Some(first) = rest.first() {
         let (line, part_count) =
             join_quoted_printable(rest).or_else(|| join_wrapped_link(rest)).unwrap_or((first.to_string(), 1));
-        joined.push(line.split_inclusive(LINK_TERMINATORS).map(unwrap_filter_links).collect());
+        joined.push(line.split_inclusive(LINK_TERMINATORS).map(unwrap_redirects).collect());
         rest = &rest[part_count..];
     }
     joined
@@ -121,13 +121,13 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
 }
 
 /// Replaces the redirect link in `word`, if there is one, by the original link.
-fn unwrap_filter_links(word: &str) -> String {
+fn unwrap_redirects(word: &str) -> String {
     let link = word.trim_end_matches(LINK_TERMINATORS);
     let Some((start, inner)) = link.find("http").and_then(|start| Some((start, redirect_target(&link[start..])?)))
     else {
         return word.to_string();
     };
-    let innermost = std::iter::successors(Some(inner), |link| redirect_target(link)).take(MAX_NESTED_FILTERS).last();
+    let innermost = std::iter::successors(Some(inner), |link| redirect_target(link)).take(MAX_NESTED_REDIRECTS).last();
     format!("{}{}{}", &link[..start], innermost.unwrap_or_default(), &word[link.len()..])
 }
 
@@ -202,7 +202,7 @@ pub mod tests {
     }
 
     /// Returns the link as rewritten by each mail filter, and by each pair of filters.
-    pub fn filtered_variants(link: &str) -> Vec<String> {
+    pub fn redirect_variants(link: &str) -> Vec<String> {
         let filters = [outlook, proofpoint_v2, proofpoint_v3];
         let once = filters.map(|filter| filter(link));
         let twice = once.iter().flat_map(|link| filters.map(|filter| filter(link)));
@@ -220,7 +220,7 @@ pub mod tests {
         for length in 0..80 {
             let link = format!("http://127.0.0.1:8080/#story._23.{}..deliver.1-to-2", "x".repeat(length));
             let name = "s".repeat(1 + length / 4);
-            for line in filtered_variants(&link).into_iter().map(|link| format!("{name} {link}")) {
+            for line in redirect_variants(&link).into_iter().map(|link| format!("{name} {link}")) {
                 let quoted_printable = wrap(&line.replace('=', "=3D"), 75, "=");
                 for text in [quoted_printable, wrap(&line, 76, ""), line] {
                     let next = format!("s2 {link}");

@@ -134,7 +134,7 @@ impl History {
 
     /// Returns the latest answered `is_leader()` call to the node, unless the reply has expired or the node no longer
     /// serves.
-    pub fn latest_is_leader_call(&self, node: NodeId, now: f64) -> Option<&Exchange> {
+    pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&Exchange> {
         let started_at = *self.started_at.get(&node)?;
         let recent_calls =
             self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
@@ -147,7 +147,7 @@ impl History {
 
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
-        nodes.filter(|node| self.latest_is_leader_call(*node, now).is_some_and(Exchange::is_truthy)).collect()
+        nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(Exchange::is_truthy)).collect()
     }
 
     /// Records a node start, a node stop or an injected fault.

@@ -70,7 +70,7 @@ pub struct PageWriter {
     /// The text and the time of the last line shown, per node and kind.
     last_shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
     /// The strings that the client has appended most recently.
-    strings: Vec<String>,
+    appended_strings: Vec<String>,
     lines: Vec<TapeLine>,
 }
 
@@ -185,13 +185,13 @@ impl PageWriter {
 
     /// Returns the longest appended string that this call carries, in quotes, or an empty string if there is none.
     fn quoted_string(&self, call: &Exchange) -> String {
-        let carried_strings = self.strings.iter().filter(|text| !text.is_empty() && call.carries(text));
+        let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.carries(text));
         carried_strings.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
     }
 
     fn on_call_started(&mut self, call: &Exchange) {
-        self.strings.extend(call.appended_text().map(str::to_string));
-        self.strings.drain(..self.strings.len().saturating_sub(MAX_TRACKED_STRINGS));
+        self.appended_strings.extend(call.appended_text().map(str::to_string));
+        self.appended_strings.drain(..self.appended_strings.len().saturating_sub(MAX_TRACKED_STRINGS));
         self.push_client_line(call, Outcome::Pending);
         let Some(from) = call.caller().filter(|_| call.request.method != "is_leader") else { return };
         let LineRef { at, text, .. } = call.request_line(from);

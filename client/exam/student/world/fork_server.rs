@@ -45,9 +45,9 @@ impl ForkServer {
     pub fn start(python: &Arc<Python>) -> Result<ForkServer, Failure> {
         let temp_dir = TempDir::new()?;
         let write = |(name, text): &(&str, &str)| fs::write(temp_dir.path.join(name), text);
-        let written = fs::create_dir(temp_dir.path.join("held"))
+        let write_result = fs::create_dir(temp_dir.path.join("held"))
             .and_then(|()| HELD_MODULES.iter().chain([&("sitecustomize.py", SITECUSTOMIZE_PY)]).try_for_each(write));
-        written.map_err(|error| Failure::Failed(format!("{}: {error}", temp_dir.path.display())))?;
+        write_result.map_err(|error| Failure::Failed(format!("{}: {error}", temp_dir.path.display())))?;
         let mut command = Command::new(&python.program);
         command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
