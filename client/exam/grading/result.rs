@@ -1,4 +1,5 @@
-//! Defines the result of one check of the exam, the autograder for students' Python nodes.
+//! Defines the result of one check of the exam, the autograder for students' Python nodes. *The lab* is the course
+//! assignment.
 
 use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::EvidenceLine;

@@ -1,5 +1,6 @@
-//! Checks that all nodes store the same strings. The lab has no call to read the log, so the exam searches each node's
-//! memory and files for the strings (see `student/held/memory.py`).
+//! Checks that a student's three nodes store the same log entries, which are strings. The lab (the course assignment)
+//! has no call to read the log, so the exam searches each node's memory and files (see `student/held/memory.py`).
+//! A *claim*, such as `see leader 1`, is an assertion in the script that reproduces a failure.
 
 use raft_lab::types::NodeId;
 

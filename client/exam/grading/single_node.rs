@@ -2,7 +2,9 @@
 //! worst-case timing.
 //!
 //! The checks are driven by the commands of a *story*, a script for `client play`. For example, `play 2 votes` makes
-//! node_2 a stub that grants its vote, and `see leader` is a *claim* (an assertion). Times are in virtual seconds.
+//! node_2 a stub that grants its vote, and `see leader` is a *claim* (an assertion). Times are in virtual seconds. *The
+//! lab* is the course assignment, in which each log entry is a string. The last argument of [`Trial::fail`] holds the
+//! claims that end the story.
 
 use raft_lab::types::NodeId;
 
@@ -49,7 +51,7 @@ pub fn majority(world: &mut World) -> CheckResult {
     }
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
-    // One granted vote is a majority, so the node need not ask the other stub.
+    // One granted vote and its own make a majority, so the node need not ask the other stub.
     let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
     if !trial.wait_for_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         ensure_standard_vote_replies(&mut trial)?;

@@ -1,4 +1,5 @@
-//! Checks that a student's nodes start, and diagnoses common reasons why they do not.
+//! Checks that a student's nodes start, and diagnoses common reasons why they do not. *The lab* is the course
+//! assignment.
 
 use std::fs;
 use std::path::Path;

@@ -69,7 +69,7 @@ impl Submissions {
         files.into_iter().try_for_each(|file| self.add_file(file))
     }
 
-    /// Adds a file. An unreadable file is an error here, because the check `starts` would otherwise blame the student.
+    /// Adds a file. An unreadable file is an error here, because it would otherwise be graded as a failure to start.
     fn add_file(&mut self, file: PathBuf) -> Result<(), Failure> {
         File::open(&file).map_err(|error| read_error(&file, &error))?;
         self.files.push(file);

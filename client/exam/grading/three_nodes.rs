@@ -1,7 +1,9 @@
 //! Checks that run a student's file as a three-node cluster, including the four scenarios that the lab requires.
 //!
 //! Each check records its steps as a *story*, a script that `client play` can replay. A *claim* is an assertion in a
-//! story, such as `see leader`. Times are in virtual seconds since the start of the story.
+//! story, such as `see leader`. Times are in virtual seconds since the start of the story. *The lab* is the course
+//! assignment, in which each log entry is a string. The last argument of [`Trial::fail`] holds the claims that end the
+//! story.
 
 use std::ops::Range;
 

@@ -1,6 +1,7 @@
 //! Drives a student's nodes during one check of the exam, and builds the failure report. Each step is recorded as a
 //! line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a story. Times are in
-//! virtual seconds since the start of the story.
+//! virtual seconds since the start of the story. *The lab* is the course assignment, in which each log entry is a
+//! string.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,7 +23,7 @@ pub const ELECTION_LIMIT: f64 = 30.0;
 const FIRST_ELECTION_LIMIT: f64 = 45.0;
 /// The heartbeat interval that the lab specifies.
 const LAB_HEARTBEAT_INTERVAL: f64 = 2.0;
-/// The default string that checks append to the log.
+/// The default string that the exam appends to the log.
 pub const TEST_STRING: &str = "SET 5";
 
 /// One run of three freshly started nodes, together with the story that reproduces it.
@@ -250,7 +251,7 @@ impl<'a> Trial<'a> {
         self.sleep(2.0 * self.heartbeat_interval() + 1.0)
     }
 
-    /// Waits for a moment between two rounds of heartbeats. Only the check `mid-round` appends during a round.
+    /// Waits until the leader is between two rounds of heartbeats. Only the check `mid-round` appends during a round.
     pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
         for _ in 0..50 {
             if self.is_between_heartbeats() {
@@ -273,8 +274,8 @@ impl<'a> Trial<'a> {
         last_heartbeat.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
-    /// Makes the check inconclusive if no call since `since` contains `text` literally, but a custom call (one that the
-    /// lab does not define) might contain it in encoded form.
+    /// Makes the check inconclusive if no call from `since` onwards contains `text` literally, but a custom call (one
+    /// that the lab does not define) might contain it in encoded form.
     pub fn ensure_string_visible(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.ensure_traceable()?;
         self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)

@@ -1,5 +1,6 @@
 //! Checks how a student's node responds to vote requests. Strings such as `play 2 refuses` (make node_2 a stub that
-//! denies its vote) and `see 1: …` (an assertion) are lines of a *story*, a script that `client play` can replay.
+//! denies its vote) and `see 1: …` (an assertion) are lines of a *story*, a script that `client play` can replay. *The
+//! lab* is the course assignment. The last argument of [`Trial::fail`] holds the assertions that end the story.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -53,7 +54,7 @@ pub fn ensure_standard_vote_replies(trial: &mut Trial) -> Result<(), CheckError>
         return Ok(());
     }
     trial.without_recording(|trial| {
-        // Term 99 is newer than any term that the node has reached.
+        // 99 is an arbitrary high term.
         request_vote(trial, 99, 2)?;
         trial.sleep(1.0)
     })

@@ -1,4 +1,5 @@
 //! Restores links that a mail program has wrapped across lines, or that a mail filter has rewritten as redirects.
+//! The input is a list of students' names, each with a link to that student's solution.
 
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 use crate::terminal::width::columns_of;
@@ -138,7 +139,7 @@ fn redirect_target(link: &str) -> Option<String> {
     let starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
     let starts = starts.map(|(offset, _)| search_start + offset);
     let starts = starts.filter(|offset| ["=", "=3D", "/", "__"].iter().any(|before| link[..*offset].ends_with(before)));
-    // Other parameters may also contain links. Use the parameter that contains `story`, as every solution link does.
+    // Other parameters may also contain links. Use the one with the word `story`, which marks a solution link.
     let story_parameter =
         link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
     let start = starts.filter(|offset| Some(*offset) > story_parameter).min()?;

@@ -1,6 +1,6 @@
 //! Records the history of a run of a student's nodes: calls, starts, stops and injected faults. Times are in seconds
 //! since the start of the run. The nodes run either in real time, or in virtual time under the control of a *story* (a
-//! script of commands).
+//! script of commands). *The lab* is the course assignment, in which each log entry is a string.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;

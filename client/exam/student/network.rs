@@ -1,7 +1,8 @@
 //! Relays and records the calls between a student's nodes when they run in real time.
 //!
 //! Before a node opens a connection, its `lab_network.py` sends the name of the callee to the *directory*, a small name
-//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve.
+//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve. *The
+//! lab* is the course assignment.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

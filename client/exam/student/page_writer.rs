@@ -1,5 +1,6 @@
 //! Converts the events of a student's nodes into lines for the web page, which shows one *lane* (column) per node. The
-//! nodes run either in real time, or are *held*: they run in virtual time, and each has its own clock.
+//! nodes run either in real time, or are *held*: they run in virtual time, and each has its own clock. A *string* is a
+//! log entry that the client appends.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -121,8 +122,8 @@ impl PageWriter {
                     self.last_shown.retain(|(other, _), _| *other != node);
                     let (no_entry, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
                     let is_held = self.is_held();
-                    let data = members! { kind: "start", lab: true, held: is_held, size: 3, low: 0, high: 0, faults: true, newDisk: true,
-                    snapshot: no_entry, last: no_entry, needs: needs };
+                    let data = members! { kind: "start", lab: true, held: is_held, size: 3, low: 0, high: 0,
+                    faults: true, newDisk: true, snapshot: no_entry, last: no_entry, needs: needs };
                     self.push(at, node, &format!("{node} starts"), data);
                 }
                 RunEvent::Stopped(node) => {
@@ -158,8 +159,9 @@ impl PageWriter {
         let earlier = lines.first().filter(|_| lines.len() > 1).map(text);
         let (property, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let property = property.split(". ").next().unwrap_or_default().trim_end_matches('.');
-        members! { property: property, why: &**message, line: lines.last().map(text), earlier: earlier, question: question.trim() }
-            .into()
+        members! { property: property, why: &**message, line: lines.last().map(text), earlier: earlier,
+        question: question.trim() }
+        .into()
     }
 
     fn wall_time(&self, at: f64) -> Duration {

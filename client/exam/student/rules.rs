@@ -1,6 +1,7 @@
 //! Detects violations of the lab's rules by a student's nodes, for both the exam (the autograder) and the web page. A
 //! violation is reported only if the recorded calls leave no doubt. Times are in seconds since the start of the run. A
-//! *custom* call is one that differs from the lab's template.
+//! *custom* call is one that differs from the lab's template. *The lab* is the course assignment, in which each log
+//! entry is a string.
 
 use std::collections::BTreeSet;
 use std::ops::RangeFrom;

@@ -84,7 +84,7 @@ fn detects_violations() {
             "7 1>1 request_vote 1 1 = True\n7 1>2 request_vote 1 1 = False\n8 3>1 request_vote 1 3 = True",
             "node_1 is a candidate in term 1, but votes for another node",
         ),
-        // node_1 asks node_2 twice. Its parameters are swapped: the candidate comes first, then the term.
+        // node_1 asks node_2 twice, with swapped parameters: the candidate comes first, then the term.
         (
             "7 1>2 request_vote 1 5 = False\n7 1>3 request_vote 1 5 = False\n7.2 1>2 request_vote 1 5 = False
             8 1>2 heartbeat '' = True",

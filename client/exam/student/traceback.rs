@@ -9,7 +9,7 @@
 //! socket.gaierror: [Errno -2] Name or service not known
 //! ```
 //!
-//! An exception group, such as `asyncio.TaskGroup` raises, has one traceback per exception, each with a left margin:
+//! An exception group, as raised by `asyncio.TaskGroup`, has one traceback per exception, each with a left margin:
 //!
 //! ```text
 //!   | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)

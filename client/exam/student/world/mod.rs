@@ -2,8 +2,8 @@
 //! as `crash 1`). Such nodes are called *held*: time advances only on a command, and each message stays in flight until
 //! the story delivers or drops it. The same story therefore always produces the same run.
 //!
-//! Each node loads the Python modules in `../held` before the student's file. They let only one thread run at a time,
-//! and report the node as *idle* when all its threads are blocked.
+//! Each node loads the Python modules in `../held` before the student's file. These modules let only one thread run at
+//! a time, and report the node as *idle* when all its threads are blocked.
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
 //! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
