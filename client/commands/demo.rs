@@ -49,10 +49,10 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
     let addresses: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
     print_line(format_args!("Waiting for a leader among {} …", addresses.join(", ")))?;
-    let status = current_leader(options)?;
+    let status = wait_for_leader(options)?;
     print_line(format_args!("{} is the leader of term {}.", status.node, status.term))?;
-    if at_start && let Some(line) = log::find_entry(options, SAMPLE_STRINGS[0])? {
-        print_line(format_args!("The log already has the sample strings, starting at {line}."))?;
+    if at_start && let Some(entry) = log::find_entry(options, SAMPLE_STRINGS[0])? {
+        print_line(format_args!("The log already has the sample strings, starting at {entry}."))?;
         let demo_command = options.runner().client_command("demo");
         print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
         return print_next_steps(options);
@@ -80,7 +80,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Waits for a leader, without messages: at the start of a cluster it is normal that there is none.
-fn current_leader(options: &Options) -> Result<NodeStatus, Failure> {
+fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
     let mut connection = ClusterConnection::new(options, Whom::Leader);
     connection.is_quiet = true;
     connection.leader_status()
@@ -88,8 +88,8 @@ fn current_leader(options: &Options) -> Result<NodeStatus, Failure> {
 
 /// Prints the leader, the address of the page, and what to do next.
 fn print_next_steps(options: &Options) -> Result<(), Failure> {
-    let (current_leader, runner) = (current_leader(options)?.node, options.runner());
-    print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {current_leader}."))?;
+    let (leader, runner) = (wait_for_leader(options)?.node, options.runner());
+    print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
     // Compose passes the ports at which it publishes the service `web`.
     let ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
     if let Some(ports) = ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
@@ -99,5 +99,5 @@ fn print_next_steps(options: &Options) -> Result<(), Failure> {
         "To append a string, run `{}` in a second terminal.",
         runner.client_command("append hello")
     ))?;
-    print_line(format_args!("To see an election, {}.", runner.command("stop", &[current_leader])))
+    print_line(format_args!("To see an election, {}.", runner.command("stop", &[leader])))
 }

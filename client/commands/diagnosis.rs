@@ -10,70 +10,83 @@ use crate::net::status::{NodeDetails, leader, untrusted_nodes};
 
 /// What the client knows about the nodes from which it has no answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Others {
+pub enum AbsentNodes {
     /// All of them appear to be stopped.
     Stopped,
     /// Some may be running. For example, a request timed out.
-    Silent,
+    MaybeRunning,
     /// The client does not have the addresses of all nodes.
-    NotAsked,
+    NotQueried,
 }
 
 /// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help.
 /// `hint` says how to make more nodes reachable.
 ///
 /// Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
-pub fn why_no_commit(answers: &[(&NodeStatus, &NodeDetails)], others: Others, hint: Option<&str>) -> Option<String> {
+pub fn find_commit_problem(
+    answers: &[(&NodeStatus, &NodeDetails)],
+    absent: AbsentNodes,
+    hint: Option<&str>,
+) -> Option<String> {
     let statuses: Vec<_> = answers.iter().map(|(status, _)| *status).collect();
     let (size, term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
-    let view = ClusterView { answers, others, size, untrusted: untrusted_nodes(&statuses) };
-    let (count, needed) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
-    let with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
-        view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= needed)
+    let view = ClusterView { answers, absent, size, untrusted: untrusted_nodes(&statuses) };
+    let (answer_count, quorum) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
+    let nodes_with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
+        view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= quorum)
     };
-    let connected = with_majority(&|a, b| view.is_linked(a, b));
-    let electable = with_majority(&|voter, candidate| view.would_vote(voter, candidate));
-    let may_commit = !with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
+    let connected = nodes_with_majority(&|a, b| view.is_linked(a, b));
+    let electable = nodes_with_majority(&|voter, candidate| view.would_vote(voter, candidate));
+    let may_commit = !nodes_with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
     let leader = leader(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
     let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
     // A frozen node keeps its connections open for a while, so without a leader they prove nothing.
-    let is_doubtful = may_commit && count < needed && statuses.iter().all(|status| status.leader.is_none());
-    let is_blocked_by_data =
+    let is_majority_uncertain =
+        may_commit && answer_count < quorum && statuses.iter().all(|status| status.leader.is_none());
+    let is_blocked_by_data_loss =
         electable.is_empty() && !connected.is_empty() || leader.is_some_and(|leader| connected.contains(&leader));
 
-    Some(if others != Others::NotAsked && (is_doubtful || view.nodes(|node| view.is_seen(node)).len() < needed) {
-        let verb = if count == 1 { "answers" } else { "answer" };
-        let verdict = if may_commit { "May be unable to commit" } else { "Cannot commit" };
-        format!("{verdict}: only {count} of {size} nodes {verb}, and a majority is {needed}.")
-    } else if may_commit {
-        format!("Cannot commit: {} is the leader, but it is busy: {}.", leader?, view.details(leader?)?.busy.as_ref()?)
-    } else if is_blocked_by_data {
-        let problem = describe_data_loss(&statuses).unwrap_or("the nodes with the newest log are cut off".into());
-        let hint = hint.unwrap_or("Check the connections, and see the lines above");
-        format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
-    } else if let Some(leader) = leader {
-        let lost = join_nodes(&view.nodes(|node| !view.is_linked(leader, node)));
-        format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {lost}.")
-    } else if electable.is_empty() {
-        format!("Cannot commit: no node can reach a majority, which is {needed} of {size} nodes.")
-    } else if electable.iter().all(|node| view.faults(*node).contains(&Fault::Timer { runs: false })) {
-        format!("Cannot commit: an election is needed, but the timers of {} are paused.", join_nodes(&electable))
-    } else if let Some(candidate) = candidates.max_by_key(|status| (status.term, status.role == Role::Candidate)) {
-        let NodeStatus { node, role, term, .. } = candidate;
-        format!("Cannot commit yet: {node} is a {role} in term {term}, and needs {needed} of {size} votes.")
-    } else if term > 0 {
-        format!("Cannot commit yet: no leader of term {term} answers, so an election is needed.")
-    } else {
-        // The status already says that the first election has not happened yet.
-        return None;
-    })
+    Some(
+        if absent != AbsentNodes::NotQueried
+            && (is_majority_uncertain || view.nodes(|node| view.appears_running(node)).len() < quorum)
+        {
+            let verb = if answer_count == 1 { "answers" } else { "answer" };
+            let verdict = if may_commit { "May be unable to commit" } else { "Cannot commit" };
+            format!("{verdict}: only {answer_count} of {size} nodes {verb}, and a majority is {quorum}.")
+        } else if may_commit {
+            format!(
+                "Cannot commit: {} is the leader, but it is busy: {}.",
+                leader?,
+                view.details(leader?)?.busy.as_ref()?
+            )
+        } else if is_blocked_by_data_loss {
+            let problem = describe_data_loss(&statuses).unwrap_or("the nodes with the newest log are cut off".into());
+            let hint = hint.unwrap_or("Check the connections, and see the lines above");
+            format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
+        } else if let Some(leader) = leader {
+            let cut_off = join_nodes(&view.nodes(|node| !view.is_linked(leader, node)));
+            format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {cut_off}.")
+        } else if electable.is_empty() {
+            format!("Cannot commit: no node can reach a majority, which is {quorum} of {size} nodes.")
+        } else if electable.iter().all(|node| view.faults(*node).contains(&Fault::Timer { runs: false })) {
+            format!("Cannot commit: an election is needed, but the timers of {} are paused.", join_nodes(&electable))
+        } else if let Some(candidate) = candidates.max_by_key(|status| (status.term, status.role == Role::Candidate)) {
+            let NodeStatus { node, role, term, .. } = candidate;
+            format!("Cannot commit yet: {node} is a {role} in term {term}, and needs {quorum} of {size} votes.")
+        } else if term > 0 {
+            format!("Cannot commit yet: no leader of term {term} answers, so an election is needed.")
+        } else {
+            // The status already says that the first election has not happened yet.
+            return None;
+        },
+    )
 }
 
 /// What the answers show about each node, and each pair of nodes.
 struct ClusterView<'a> {
     answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
-    others: Others,
+    absent: AbsentNodes,
     size: u64,
     untrusted: Vec<NodeId>,
 }
@@ -96,14 +109,14 @@ impl ClusterView<'_> {
     }
 
     /// Returns whether the node has answered, or is connected to one that has.
-    fn is_seen(&self, node: NodeId) -> bool {
+    fn appears_running(&self, node: NodeId) -> bool {
         self.answers.iter().any(|(status, _)| status.node == node || status.peers.contains(&(node, true)))
     }
 
     /// An RPC needs both directions, so a problem at either end breaks the link.
     fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
         let is_open = |a, b| {
-            (self.is_seen(a) || self.others != Others::Stopped)
+            (self.appears_running(a) || self.absent != AbsentNodes::Stopped)
                 && self.status(a).is_none_or(|status| status.peers.contains(&(b, true)))
                 && !self.faults(a).iter().any(|fault| blocks_link(fault) && fault.peers().contains(&b))
         };
@@ -148,12 +161,12 @@ fn blocks_link(fault: &Fault) -> bool {
 mod tests {
     use raft_lab::wire::client::{Answer, Request};
 
-    use super::Others::{NotAsked, Silent, Stopped};
+    use super::AbsentNodes::{MaybeRunning, NotQueried, Stopped};
     use super::*;
 
     /// Parses `NODE ROLE TERM LEADER CONNECTED [LAST [UNTRUSTED]][, FAULT]…`. In `2 follower 4 1 13`, node_2 follows
     /// node_1 in term 4, and is connected to node_1 and node_3. `-` means none. A missing entry is always 5@1.
-    fn answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
+    fn parse_answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
         let [node, role, term, leader, connected, ..] = words[..] else { panic!("{text}") };
@@ -168,27 +181,30 @@ mod tests {
              heard=never size={size} uptime=1.0 syncs=1 sent=1 untrusted={untrusted}"
         );
         let Ok(Answer::Status(status)) = Answer::decode(&line) else { panic!("{line}") };
-        let fault = |text| match Request::decode(&format!("fault {text}")) {
+        let parse_fault = |text| match Request::decode(&format!("fault {text}")) {
             Ok(Request::Fault(fault)) => fault,
             _ => panic!("{text}"),
         };
         let missing_entry = status.has_missing_entry().then_some(EntryId::new(5, 1));
-        (*status, NodeDetails { faults: Some(parts.map(fault).collect()), missing_entry, ..NodeDetails::default() })
+        (
+            *status,
+            NodeDetails { faults: Some(parts.map(parse_fault).collect()), missing_entry, ..NodeDetails::default() },
+        )
     }
 
     /// Checks each case: the cluster's size, the state of the other nodes, and the answers, separated by ` | `.
     #[track_caller]
-    fn check(expected: Option<&str>, cases: &[(u64, Others, &str)]) {
-        for (size, others, text) in cases {
-            let owned: Vec<_> = text.split(" | ").map(|text| answer(*size, text)).collect();
+    fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
+        for (size, absent, text) in cases {
+            let owned: Vec<_> = text.split(" | ").map(|text| parse_answer(*size, text)).collect();
             let answers: Vec<_> = owned.iter().map(|(status, details)| (status, details)).collect();
-            assert_eq!(why_no_commit(&answers, *others, Some("HINT")).as_deref(), expected, "{others:?}: {text}");
+            assert_eq!(find_commit_problem(&answers, *absent, Some("HINT")).as_deref(), expected, "{absent:?}: {text}");
         }
     }
 
     #[test]
-    fn no_line_if_the_cluster_may_commit() {
-        assert_eq!(why_no_commit(&[], Stopped, None), None);
+    fn no_diagnosis_if_cluster_may_commit() {
+        assert_eq!(find_commit_problem(&[], Stopped, None), None);
         let cases = [
             (1, Stopped, "1 leader 4 1 -"),
             (3, Stopped, "1 leader 4 1 23 | 2 follower 4 1 13 | 3 follower 4 1 12"),
@@ -201,33 +217,38 @@ mod tests {
             // Only the client cannot reach the followers, or the leader.
             (3, Stopped, "1 leader 4 1 23"),
             (3, Stopped, "2 follower 4 1 13"),
-            (3, Silent, "2 follower 4 1 13 | 3 follower 4 1 12"),
-            (3, Silent, "1 leader 4 1 -, cut 2 3 | 3 follower 5 2 2"),
+            (3, MaybeRunning, "2 follower 4 1 13 | 3 follower 4 1 12"),
+            (3, MaybeRunning, "1 leader 4 1 -, cut 2 3 | 3 follower 5 2 2"),
             // The nodes that were not asked may have a leader.
-            (3, NotAsked, "1 leader 4 1 -, cut 2 3"),
-            (3, NotAsked, "1 pre-candidate 4 - -"),
+            (3, NotQueried, "1 leader 4 1 -, cut 2 3"),
+            (3, NotQueried, "1 pre-candidate 4 - -"),
         ];
-        check(None, &cases);
+        assert_diagnosis(None, &cases);
     }
 
     #[test]
-    fn too_few_answers_are_conclusive_only_if_the_others_cannot_be_a_majority() {
+    fn too_few_answers_are_reported_as_missing_majority() {
         let cases = [(3, Stopped, "1 leader 4 1 -"), (3, Stopped, "1 candidate 4 - -, cut 2, timer off")];
-        check(Some("Cannot commit: only 1 of 3 nodes answers, and a majority is 2."), &cases);
-        let cases = [(3, Silent, "1 leader 4 1 -"), (3, Silent, "1 pre-candidate 4 - 23")];
-        check(Some("May be unable to commit: only 1 of 3 nodes answers, and a majority is 2."), &cases);
-        let cases = [(4, Silent, "1 leader 4 1 2 | 2 follower 4 1 1")];
-        check(Some("Cannot commit: only 2 of 4 nodes answer, and a majority is 3."), &cases);
+        assert_diagnosis(Some("Cannot commit: only 1 of 3 nodes answers, and a majority is 2."), &cases);
+        let cases = [(3, MaybeRunning, "1 leader 4 1 -"), (3, MaybeRunning, "1 pre-candidate 4 - 23")];
+        assert_diagnosis(Some("May be unable to commit: only 1 of 3 nodes answers, and a majority is 2."), &cases);
+        let cases = [(4, MaybeRunning, "1 leader 4 1 2 | 2 follower 4 1 1")];
+        assert_diagnosis(Some("Cannot commit: only 2 of 4 nodes answer, and a majority is 3."), &cases);
     }
 
     #[test]
-    fn a_fault_at_either_end_cuts_off_the_leader() {
+    fn fault_at_either_end_of_link_cuts_off_leader() {
         let expected = Some("Cannot commit: node_1 is the leader of term 4, but it is cut off from node_2, node_3.");
         for fault in ["cut", "cut --to", "cut --from", "hold", "loss"] {
-            let to = |peer| format!("{fault} {peer}{}", if fault == "loss" { " 100%" } else { "" });
-            let at_leader = format!("1 leader 4 1 23, {}, {} | 2 follower 4 1 13 | 3 follower 4 1 12", to(2), to(3));
-            let at_followers = format!("1 leader 4 1 23 | 2 follower 4 1 13, {0} | 3 follower 4 1 12, {0}", to(1));
-            check(expected, &[(3, Stopped, &at_leader), (3, Stopped, &at_followers)]);
+            let fault_spec = |peer| format!("{fault} {peer}{}", if fault == "loss" { " 100%" } else { "" });
+            let at_leader = format!(
+                "1 leader 4 1 23, {}, {} | 2 follower 4 1 13 | 3 follower 4 1 12",
+                fault_spec(2),
+                fault_spec(3)
+            );
+            let at_followers =
+                format!("1 leader 4 1 23 | 2 follower 4 1 13, {0} | 3 follower 4 1 12, {0}", fault_spec(1));
+            assert_diagnosis(expected, &[(3, Stopped, &at_leader), (3, Stopped, &at_followers)]);
         }
         let cases = [
             (3, Stopped, "1 leader 4 1 - | 2 pre-candidate 4 - 3 | 3 follower 4 1 2"),
@@ -235,11 +256,11 @@ mod tests {
             // The stale leader still has a link, but node_3 rejects its term.
             (3, Stopped, "2 leader 3 2 3 | 1 leader 4 1 - | 3 follower 4 1 2"),
         ];
-        check(expected, &cases);
+        assert_diagnosis(expected, &cases);
     }
 
     #[test]
-    fn nodes_that_have_lost_data_do_not_count() {
+    fn nodes_with_data_loss_do_not_count_towards_majority() {
         let (untrusted, missing) = ("node_2 is not trusted", "node_2 is missing a committed entry");
         for (text, problem) in [
             ("1 leader 4 1 2 2@1 node_2:other-disk | 2 follower 0 - 1", untrusted),
@@ -257,20 +278,20 @@ mod tests {
             ),
         ] {
             let expected = format!("Cannot commit: no node can get a majority, because {problem}. HINT.");
-            check(Some(&expected), &[(3, Stopped, text)]);
+            assert_diagnosis(Some(&expected), &[(3, Stopped, text)]);
         }
-        let waiting_helps = [
+        let electable_cases = [
             "1 follower 4 - 2 5@1 | 2 follower 4 - 1 2@1 node_2:missing-entry",
             "1 follower 4 - 23 1@1 node_1:missing-entry | 2 follower 4 - 13 1@1 node_2:missing-entry | 3 follower 4 - 12",
             "1 follower 4 - 2 1@1 node_2:being-readmitted | 2 follower 0 - 1 0@0",
             "1 follower 4 - 2 2@1 node_2:not-named | 2 follower 0 - 1",
         ];
         let expected = "Cannot commit yet: no leader of term 4 answers, so an election is needed.";
-        check(Some(expected), &waiting_helps.map(|text| (3, Stopped, text)));
+        assert_diagnosis(Some(expected), &electable_cases.map(|text| (3, Stopped, text)));
     }
 
     #[test]
-    fn without_a_leader_the_line_describes_the_election() {
+    fn diagnosis_describes_election_if_there_is_no_leader() {
         for (text, expected) in [
             (
                 "1 candidate 5 - 2, hold 2 | 2 follower 4 - 1, timer off",
@@ -297,8 +318,8 @@ mod tests {
                 "Cannot commit yet: no leader of term 4 answers, so an election is needed.",
             ),
         ] {
-            check(Some(expected), &[(3, Stopped, text)]);
+            assert_diagnosis(Some(expected), &[(3, Stopped, text)]);
         }
-        check(None, &[(3, Stopped, "1 follower 0 - 23 | 2 follower 0 - 13 | 3 follower 0 - 12")]);
+        assert_diagnosis(None, &[(3, Stopped, "1 follower 0 - 23 | 2 follower 0 - 13 | 3 follower 0 - 12")]);
     }
 }

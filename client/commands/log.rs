@@ -53,16 +53,16 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
     // The commit index at the first page. This prints no later entries: on a busy cluster it would never end.
-    let mut until = None;
+    let mut end_index = None;
     while let Ok(page) = next_page(pages, &mut reader)? {
         let Answer::End { next, commit } = page.end else {
             return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
         print(&page)?;
-        let until = *until.get_or_insert(commit);
-        if next > until {
+        let end_index = *end_index.get_or_insert(commit);
+        if next > end_index {
             return Ok(());
-        } else if commit < until {
+        } else if commit < end_index {
             break;
         }
     }
@@ -76,8 +76,8 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
     let (mut next_check, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
     loop {
-        let started = Instant::now();
-        let should_check = pages.local && started >= next_check;
+        let started_at = Instant::now();
+        let should_check = pages.local && started_at >= next_check;
         if should_check {
             pages.prefer_newest_copy();
         }
@@ -85,7 +85,7 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
         let new_entries = page.as_ref().ok().filter(|page| !page.items.is_empty());
         if should_check || new_entries.is_some() {
             // Over a slow link, most of the time must not go into new connections.
-            next_check = started + STALE_CHECK_INTERVAL + 4 * started.elapsed();
+            next_check = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
         }
         if let Some(page) = new_entries {
             page.print()?;

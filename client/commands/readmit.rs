@@ -47,7 +47,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     loop {
         // Each request leaves a line in the leader's log, but a request for its status does not.
         if let LeaderLink::NotConnectedTo(_) = request.link {
-            request.poll_connection()?;
+            request.poll_link()?;
             continue;
         }
         match request.send()? {
@@ -63,7 +63,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                     return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
                 }
                 // Perhaps the node is not connected yet, and the leader does not know its disk.
-                _ => request.poll_connection()?,
+                _ => request.poll_link()?,
             },
         }
     }
@@ -89,16 +89,16 @@ enum LeaderLink {
 impl ReadmitRequest {
     /// Sends the request to the leader, which answers `ok` or `not-refused`.
     fn send(&mut self) -> Result<Answer, Failure> {
-        let mut question = Question::new(Request::Readmit { node: self.node }, |answer| {
+        let mut request = Question::new(Request::Readmit { node: self.node }, |answer| {
             matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })
         });
-        let answer = self.leader.run(&mut question);
-        self.may_be_committed |= question.may_be_committed();
+        let answer = self.leader.run(&mut request);
+        self.may_be_committed |= request.may_be_committed();
         Ok(answer.map_err(|failure| self.explain_failure(failure))?.end)
     }
 
     /// Asks the leader whether the node is connected to it, and pauses.
-    fn poll_connection(&mut self) -> Result<(), Failure> {
+    fn poll_link(&mut self) -> Result<(), Failure> {
         let node = self.node;
         let status = self.leader.leader_status().map_err(|failure| self.explain_failure(failure))?;
         let link = match status.node == node || status.peers.contains(&(node, true)) {

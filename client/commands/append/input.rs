@@ -53,7 +53,7 @@ impl LineFormat {
 }
 
 /// Appends these strings to the list of the key. Without a key it appends the first of them to the log.
-pub fn change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
+pub fn append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
     let mut texts = texts.iter().map(AsRef::as_ref);
     match key {
         Some(key) => Change::write(WriteKind::Append, key, texts),
@@ -68,13 +68,13 @@ pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Op
     let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_BYTES };
     start_thread("input", move || {
         let mut input = in_utf8(input);
-        for number in 1_u64.. {
-            let Some(line) = read_line(&mut input, number, max_line_bytes).transpose() else { return };
+        for line_number in 1_u64.. {
+            let Some(line) = read_line(&mut input, line_number, max_line_bytes).transpose() else { return };
             let line = line
                 .and_then(|line| format.parse(line, max_bytes))
-                .map_err(|reason| format!("standard input, line {number}: {reason}{REST_NOT_APPENDED}"));
+                .map_err(|reason| format!("standard input, line {line_number}: {reason}{REST_NOT_APPENDED}"));
             let is_error = line.is_err();
-            if sender.send(line.map(|line| change(key.as_deref(), &[line]))).is_err() || is_error {
+            if sender.send(line.map(|line| append_change(key.as_deref(), &[line]))).is_err() || is_error {
                 return;
             }
         }
@@ -83,7 +83,7 @@ pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Op
 }
 
 /// One line of up to `max_bytes` bytes without its end; `None` at the end of the input.
-fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<Option<String>, String> {
+fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Result<Option<String>, String> {
     let mut line = Vec::new();
     let (bom, line_end_len) = ("\u{feff}", 2);
     input
@@ -91,7 +91,7 @@ fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<
         .read_until(b'\n', &mut line)
         .map_err(|error| error.to_string())?;
     // Windows puts this mark at the beginning of a file. It is not part of the text.
-    if number == 1 && line.starts_with(bom.as_bytes()) {
+    if line_number == 1 && line.starts_with(bom.as_bytes()) {
         line.drain(..bom.len());
     }
     if line.is_empty() {
@@ -111,30 +111,30 @@ fn read_line(input: &mut impl BufRead, number: u64, max_bytes: usize) -> Result<
 mod tests {
     use super::*;
 
-    fn lines(input: &[u8]) -> Vec<Result<String, String>> {
-        lines_as(LineFormat::Plain, input)
+    fn read_plain(input: &[u8]) -> Vec<Result<String, String>> {
+        read_as(LineFormat::Plain, input)
     }
 
-    fn lines_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
-        let text = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
+    fn read_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
+        let text_of = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
         read_lines(std::io::Cursor::new(input.to_vec()), format, None)
             .unwrap()
             .into_iter()
-            .map(|line| line.map(text))
+            .map(|line| line.map(text_of))
             .collect()
     }
 
     #[test]
     fn each_input_line_becomes_one_string() {
-        let strings: Vec<_> = lines(b"a\n\n b \r\nlast").into_iter().flatten().collect();
+        let strings: Vec<_> = read_plain(b"a\n\n b \r\nlast").into_iter().flatten().collect();
         assert_eq!(strings, ["a", "", " b ", "last"]);
         for empty_file in [&b""[..], b"\xef\xbb\xbf", b"\xff\xfe"] {
-            assert!(lines(empty_file).is_empty());
+            assert!(read_plain(empty_file).is_empty());
         }
     }
 
     #[test]
-    fn quoted_line_of_another_form_is_reported() {
+    fn malformed_quoted_line_is_reported() {
         let too_long = format!("3@1 \"{}\"", "x".repeat(MAX_TEXT_BYTES + 1));
         for (format, line, reason) in [
             (LineFormat::Log, "", "expected a line of `client log`"),
@@ -148,7 +148,7 @@ mod tests {
             (LineFormat::List, r#""b" values=3"#, "after the closing quote"),
         ] {
             let valid = if format == LineFormat::Log { r#"2@1 "a""# } else { r#""a""# };
-            let results = lines_as(format, format!("{valid}\n{line}\n{valid}\n").as_bytes());
+            let results = read_as(format, format!("{valid}\n{line}\n{valid}\n").as_bytes());
             let is_expected = |error: &str| error.starts_with("standard input, line 2: ") && error.contains(reason);
             assert!(matches!(&results[..], [Ok(_), Err(error)] if is_expected(error)), "{reason}: {results:?}");
         }
@@ -156,16 +156,16 @@ mod tests {
 
     #[test]
     fn invalid_line_stops_reading_and_is_reported() {
-        let results = lines(b"a\n\xff\nb\n");
+        let results = read_plain(b"a\n\xff\nb\n");
         assert_eq!(results.len(), 2);
         let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
         assert_eq!(results[1], Err(message.to_string()));
         let long = vec![b'x'; MAX_TEXT_BYTES + 1];
-        assert!(matches!(&lines(&long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
-        assert_eq!(lines(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
+        assert!(matches!(&read_plain(&long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
+        assert_eq!(read_plain(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
         for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
             let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
-            let with_bom = lines(&with_bom);
+            let with_bom = read_plain(&with_bom);
             assert_eq!((with_bom[0].as_ref().is_ok_and(|line| line.len() == bytes), with_bom.len() == 2), (fits, fits));
         }
     }

@@ -14,7 +14,7 @@ use raft_lab::session::changes::WINDOW;
 use crate::net::writer::{Resume, Writer, summary};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, report};
-use input::{Input, LineFormat, change, read_lines};
+use input::{Input, LineFormat, append_change, read_lines};
 use resume::ResumeCheck;
 
 pub const COMMAND: Command = Command {
@@ -66,14 +66,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
         _ if arguments.has("--quoted") => usage_error("append: --quoted works only with -"),
         // All strings for a key become one entry.
-        _ if key.is_some() => write_changes(writer, vec![change(key, texts)]),
-        _ => write_changes(writer, texts.iter().map(|text| change(key, &[text])).collect()),
+        _ if key.is_some() => write_changes(writer, vec![append_change(key, texts)]),
+        _ => write_changes(writer, texts.iter().map(|text| append_change(key, &[text])).collect()),
     }
 }
 
 fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
     // This reports a wrong key before it reads any input.
-    change(key, &[""]).check().map_err(Failure::Usage)?;
+    append_change(key, &[""]).check().map_err(Failure::Usage)?;
     let resume = arguments.value("--resume").map(|value| {
         let message =
             || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
@@ -108,17 +108,17 @@ fn write_pipelined(
     mut check: Option<ResumeCheck>,
     progress: ProgressLine,
 ) -> Result<(), Failure> {
-    let started = Instant::now();
-    let (mut input, mut output) = (Ok(()), Ok(()));
+    let started_at = Instant::now();
+    let (mut input_result, mut output_result) = (Ok(()), Ok(()));
     let mut count = 0;
     let mut unprinted = Vec::new();
     let result = loop {
         // After an error of the input or the output it still waits for the answers to what it has sent.
-        if input.is_ok() && output.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
-            input = fill_window(&mut writer, changes);
+        if input_result.is_ok() && output_result.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
+            input_result = fill_window(&mut writer, changes);
         }
         if writer.pending() == 0 {
-            break input;
+            break input_result;
         }
         let mut committed = Vec::new();
         let step_result = match &mut check {
@@ -127,10 +127,10 @@ fn write_pipelined(
         };
         count += committed.len();
         progress.clear();
-        if output.is_ok() {
-            output = print(&summary(&committed));
+        if output_result.is_ok() {
+            output_result = print(&summary(&committed));
         }
-        if output.is_err() {
+        if output_result.is_err() {
             unprinted.append(&mut committed);
         }
         progress.show(format_args!("{count} appended"));
@@ -141,8 +141,8 @@ fn write_pipelined(
     if result.is_ok() && count == 0 {
         report("client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n");
     }
-    progress.finish(format_args!("{count} appended in {:.1} s", started.elapsed().as_secs_f64()));
-    let Err(output_error) = output else { return result };
+    progress.finish(format_args!("{count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
+    let Err(output_error) = output_result else { return result };
     // The thread that reads may not have seen the end of the input yet.
     let remainder = match (result, changes.recv_timeout(Duration::from_millis(200))) {
         (Err(failure), _) => format!("; {}", failure.message()),

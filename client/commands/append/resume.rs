@@ -53,15 +53,20 @@ impl ResumeCheck {
         let mut check = Self { leader, key, appended, checked: skipped, log_page: VecDeque::new(), has_warned: false };
         let mut from = token.first_index();
         for line in 1..=appended {
-            let ended = || format!("the input ends before line {line}, but the session has reached line {appended}");
-            let change = input.recv().map_err(|_| other_input(&ended()))?;
-            let change = change.map_err(|error| other_input(error.trim_end_matches(REST_NOT_APPENDED)))?;
+            let too_short =
+                || format!("the input ends before line {line}, but the session has reached line {appended}");
+            let change = input.recv().map_err(|_| input_mismatch(&too_short()))?;
+            let change = change.map_err(|error| input_mismatch(error.trim_end_matches(REST_NOT_APPENDED)))?;
             if line > skipped {
                 writer.push(change);
             } else if check.key.is_none() {
                 // The ids of these entries are unknown, but the log must have their strings in this order.
-                let Some(id) = check.find_in_log(from, text(&change))? else {
-                    return Err(other_input(&difference(line, &change, "the log does not have that at this point")));
+                let Some(id) = check.find_in_log(from, change_text(&change))? else {
+                    return Err(input_mismatch(&describe_difference(
+                        line,
+                        &change,
+                        "the log does not have that at this point",
+                    )));
                 };
                 from = id.index + 1;
             }
@@ -81,21 +86,22 @@ impl ResumeCheck {
         while result.is_ok() && writer.pending() > 0 {
             result = writer.advance(&mut answered);
         }
-        let unconfirmed = |why: &str| {
+        let unconfirmed_error = |reason: &str| {
             if let Err(failure) = &result {
                 report(format_args!("client: {}\n", failure.message()));
             }
-            Failure::Failed(format!("--resume: the input was sent through line {last}, but {why}"))
+            Failure::Failed(format!("--resume: the input was sent through line {last}, but {reason}"))
         };
-        let unreadable =
-            |why: Failure| unconfirmed(&format!("the entry of line {first} cannot be read: {}", why.message()));
-        match self.compare(&answered).map_err(unreadable)? {
+        let unreadable_error = |failure: Failure| {
+            unconfirmed_error(&format!("the entry of line {first} cannot be read: {}", failure.message()))
+        };
+        match self.compare(&answered).map_err(unreadable_error)? {
             Comparison::Different(offset, found) => {
-                let why = difference(first + offset as u64, &answered[offset].change, &found);
+                let reason = describe_difference(first + offset as u64, &answered[offset].change, &found);
                 return Err(match self.is_replaying() {
-                    true => other_input(&why),
-                    false => unconfirmed(&format!(
-                        "it differs: {why}\nhelp: check whether the interrupted command is still running"
+                    true => input_mismatch(&reason),
+                    false => unconfirmed_error(&format!(
+                        "it differs: {reason}\nhelp: check whether the interrupted command is still running"
                     )),
                 });
             }
@@ -111,7 +117,7 @@ impl ResumeCheck {
     }
 
     fn compare(&mut self, answered: &[CommittedChange]) -> Result<Comparison, Failure> {
-        let lines: Option<Vec<_>> = answered.iter().map(|line| Some((line.id?, text(&line.change)))).collect();
+        let lines: Option<Vec<_>> = answered.iter().map(|line| Some((line.id?, change_text(&line.change)))).collect();
         match (lines, self.key.clone()) {
             (None, _) => Ok(Comparison::Unknown),
             (Some(lines), None) => self.compare_with_log(&lines),
@@ -138,15 +144,15 @@ impl ResumeCheck {
     fn compare_with_list(&mut self, key: &Arc<str>, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
         let Some(&(last, _)) = lines.last() else { return Ok(Comparison::Equal) };
         let get = |from| Request::Get { key: key.clone(), from, local: false };
-        let other_key =
+        let key_mismatch =
             Comparison::Different(lines.len() - 1, format!("entry {last} did not append to {}", quote(key)));
         let total = match self.read(get(MAX_NUMBER))?.end {
             Answer::EndOfValues { changed, total, .. } if changed == last => total,
             Answer::EndOfValues { changed, .. } if changed > last => {
                 let is_in_log = self.next_in_log(last.index)?.is_some_and(|(id, _)| id == last);
-                return Ok(if is_in_log { other_key } else { Comparison::Unknown });
+                return Ok(if is_in_log { key_mismatch } else { Comparison::Unknown });
             }
-            _ => return Ok(other_key),
+            _ => return Ok(key_mismatch),
         };
         let (mut values, mut from) = (Vec::new(), total.saturating_sub(lines.len() as u64) + 1);
         while from <= total {
@@ -187,15 +193,16 @@ impl ResumeCheck {
     }
 }
 
-/// Compares `lines` with the last `values` of a list whose last change is the last line. `has_length_of_input` says
+/// Compares `lines` with the last `values` of a list whose last change is the last line. `length_matches_input` says
 /// that the list has exactly one value for each line of the input so far.
-fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], has_length_of_input: bool) -> Comparison {
+fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], length_matches_input: bool) -> Comparison {
     let stored = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
     let is_equal = |offset: &usize| stored(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
     // An unknown entry between two lines may have changed the list, so the lines before it prove nothing. The exception
     // is a list of the right length that still has one of those lines in its place.
-    let intact = (0..lines.len()).find(is_equal).filter(|_| has_length_of_input).unwrap_or(lines.len() - 1);
-    let start = (1..=intact).rfind(|offset| lines[offset - 1].0.index + 1 != lines[*offset].0.index).unwrap_or(0);
+    let intact_offset = (0..lines.len()).find(is_equal).filter(|_| length_matches_input).unwrap_or(lines.len() - 1);
+    let start =
+        (1..=intact_offset).rfind(|offset| lines[offset - 1].0.index + 1 != lines[*offset].0.index).unwrap_or(0);
     match (start..lines.len()).find(|offset| !is_equal(offset)) {
         Some(offset) if let Some(stored) = stored(offset) => {
             Comparison::Different(offset, format!("the list has {}", shorten(stored)))
@@ -206,20 +213,20 @@ fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], has_lengt
 }
 
 /// Returns the string of a change that was made from one line of input.
-fn text(change: &Change) -> &str {
+fn change_text(change: &Change) -> &str {
     match change {
         Change::Append(text) => text,
         Change::Write(write) => write.values.first().map_or("", |text| text),
     }
 }
 
-fn difference(line: u64, change: &Change, found: &str) -> String {
-    format!("line {line} is {}, but {found}", shorten(text(change)))
+fn describe_difference(line: u64, change: &Change, found: &str) -> String {
+    format!("line {line} is {}, but {found}", shorten(change_text(change)))
 }
 
-fn other_input(why: &str) -> Failure {
+fn input_mismatch(reason: &str) -> Failure {
     Failure::Failed(format!(
-        "--resume: {why}; nothing was appended\nhelp: give the whole input and the same --key again, or append only \
+        "--resume: {reason}; nothing was appended\nhelp: give the whole input and the same --key again, or append only \
          the missing lines, without --resume"
     ))
 }

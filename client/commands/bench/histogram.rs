@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_latency_is_in_its_bucket() {
+    fn bucket_bound_is_at_most_3_percent_above_latency() {
         let mut previous = 0;
         for micros in (1..5000).chain((5000..10_000_000).step_by(977)) {
             let latency = Duration::from_micros(micros);
@@ -99,19 +99,19 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_match_the_sorted_samples() {
-        let (mut one, mut two) = (Histogram::default(), Histogram::default());
+    fn percentiles_match_sorted_samples() {
+        let (mut even, mut odd) = (Histogram::default(), Histogram::default());
         for micros in 1..=1000 {
-            let half = if micros % 2 == 0 { &mut one } else { &mut two };
-            half.add(Duration::from_micros(micros));
+            let histogram = if micros % 2 == 0 { &mut even } else { &mut odd };
+            histogram.add(Duration::from_micros(micros));
         }
-        one.merge(&two);
-        assert_eq!((one.count(), one.max), (1000, Duration::from_micros(1000)));
+        even.merge(&odd);
+        assert_eq!((even.count(), even.max), (1000, Duration::from_micros(1000)));
         for (per_mille, expected) in [(1, 1), (500, 500), (990, 990), (1000, 1000)] {
-            let found = one.percentile(per_mille).as_micros() as u64;
-            assert!((expected..=expected + expected / 32).contains(&found), "{per_mille} of 1000: {found} µs");
+            let actual = even.percentile(per_mille).as_micros() as u64;
+            assert!((expected..=expected + expected / 32).contains(&actual), "{per_mille} of 1000: {actual} µs");
         }
         assert_eq!(Histogram::default().percentile(500), Duration::ZERO);
-        assert!(one.draw().contains(" 0.06 ms "), "{}", one.draw());
+        assert!(even.draw().contains(" 0.06 ms "), "{}", even.draw());
     }
 }

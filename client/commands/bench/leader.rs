@@ -35,12 +35,12 @@ impl LeaderSearch {
         let mut leader = ClusterConnection::new(&Options { timeout, ..options.clone() }, Whom::Leader);
         leader.is_quiet = true;
         // Only a leader with a majority answers this empty read, and a follower redirects it.
-        let read = leader.run(&mut Question::page(Request::Log { from: MAX_NUMBER, local: false }));
-        self.full_error = read.err().map(|failure| failure.message().to_string());
+        let result = leader.run(&mut Question::page(Request::Log { from: MAX_NUMBER, local: false }));
+        self.full_error = result.err().map(|failure| failure.message().to_string());
         let mut problems = leader.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
         let result = match &self.full_error {
             None => Ok(leader.route.address().unwrap_or_default().to_string()),
-            Some(_) if let Some(crowded) = problems.find(|problem| problem.why == Why::Crowded) => Err(crowded),
+            Some(_) if let Some(overload) = problems.find(|problem| problem.why == Why::Crowded) => Err(overload),
             // Omit the duration and the details, so that equal errors share one count.
             Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };

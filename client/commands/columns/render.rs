@@ -19,57 +19,57 @@ const ROWS_PER_HEADER: usize = 50;
 /// How many bytes are printed at once.
 const FLUSH_BYTES: usize = 64 * 1024;
 
-/// Gives the table to `out`, in pieces of whole lines.
+/// Gives the table to `write`, in pieces of whole lines.
 pub fn print_table(
     table: &Table,
     width: usize,
     colors: bool,
-    mut out: impl FnMut(&str) -> Result<(), Failure>,
+    mut write: impl FnMut(&str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut roles: Roles = vec![None; table.nodes.len()];
     let column_width = (width.saturating_sub(TIME_WIDTH) / roles.len().max(1)).max(MIN_COLUMN_WIDTH);
-    let mut renderer = Renderer { text: String::new(), column: column_width, colors };
-    let mut previous = None;
+    let mut renderer = Renderer { text: String::new(), column_width, colors };
+    let mut previous_time = None;
     renderer.push_legend();
-    for (number, row) in table.rows.iter().scan(0, |visible_count, row| {
+    for (row_number, row) in table.rows.iter().scan(0, |visible_count, row| {
         *visible_count += usize::from(row.visible);
         Some((*visible_count, row))
     }) {
         if row.visible {
-            if number % ROWS_PER_HEADER == 1 {
+            if row_number % ROWS_PER_HEADER == 1 {
                 renderer.push_header(table);
             }
             // The clocks of the nodes differ a little, so a row may have an earlier time than the row before it.
-            let at = row.line.event.at.max(previous.unwrap_or_default());
-            if let Some(previous) = previous.replace(at) {
-                if time::day(previous) != time::day(at) {
+            let at = row.line.event.at.max(previous_time.unwrap_or_default());
+            if let Some(previous_time) = previous_time.replace(at) {
+                if time::day(previous_time) != time::day(at) {
                     renderer.push_separator(&roles, "midnight");
                     renderer.push_separator(&roles, &format!("day {}", time::day(at) - time::day(table.start) + 1));
                 }
-                let gap = at.saturating_sub(previous);
+                let gap = at.saturating_sub(previous_time);
                 if gap > table.gap_threshold {
                     renderer.push_separator(&roles, &format!("… {}", lasting(gap)));
                 }
             }
-            renderer.row(&roles, row);
+            renderer.push_row(&roles, row);
         }
         row.update_roles(&mut roles);
         if renderer.text.len() >= FLUSH_BYTES {
-            out(&std::mem::take(&mut renderer.text))?;
+            write(&std::mem::take(&mut renderer.text))?;
         }
     }
-    out(&renderer.text)
+    write(&renderer.text)
 }
 
 struct Renderer {
     text: String,
-    column: usize,
+    column_width: usize,
     colors: bool,
 }
 
 impl Renderer {
-    fn paint(&self, code: &str, text: &str) -> String {
-        if self.colors && !code.is_empty() { format!("{code}{text}{}", paint::RESET) } else { text.to_string() }
+    fn paint(&self, style: &str, text: &str) -> String {
+        if self.colors && !style.is_empty() { format!("{style}{text}{}", paint::RESET) } else { text.to_string() }
     }
 
     /// Ends a line, and removes the spaces at its end.
@@ -91,7 +91,7 @@ impl Renderer {
     fn push_header(&mut self, table: &Table) {
         self.text.push_str(&format!("{:<TIME_WIDTH$}", "time (UTC)"));
         for node in &table.nodes {
-            let name = format!("{:<width$}", node.to_string(), width = self.column);
+            let name = format!("{:<width$}", node.to_string(), width = self.column_width);
             self.text.push_str(&if self.colors { palette::paint(*node, &name) } else { name });
         }
         self.end_line();
@@ -113,29 +113,29 @@ impl Renderer {
             Some(role) => self.text.push_str(&self.paint(paint::of_role(role), &lifeline(role).to_string())),
             None => self.text.push(' '),
         }
-        self.text.push_str(&" ".repeat(self.column - 1));
+        self.text.push_str(&" ".repeat(self.column_width - 1));
     }
 
-    fn row(&mut self, roles: &Roles, row: &Row) {
+    fn push_row(&mut self, roles: &Roles, row: &Row) {
         let event = &row.line.event;
-        let hole = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
-        let message = format!("{hole}{}", event.in_short());
+        let missing_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
+        let message = format!("{missing_note}{}", event.in_short());
         // Three characters are for the lifeline and the spaces around the text.
-        let wrapped = wrap(&message, self.column - 3);
-        let code = paint::of_fact(&event.fact).unwrap_or_default();
+        let wrapped = wrap(&message, self.column_width - 3);
+        let style = paint::of_fact(&event.fact).unwrap_or_default();
         let role_color = paint::of_role(event.role);
-        for (number, segment) in wrapped.iter().enumerate() {
-            let time = if number == 0 { TimeOfDay(event.at).to_string() } else { String::new() };
+        for (line_number, segment) in wrapped.iter().enumerate() {
+            let time = if line_number == 0 { TimeOfDay(event.at).to_string() } else { String::new() };
             self.text.push_str(&format!("{time:<TIME_WIDTH$}"));
             for (column, role) in roles.iter().enumerate() {
                 if column != row.column {
                     self.push_idle_cell(*role);
                     continue;
                 }
-                let padding = " ".repeat(self.column - 2 - columns_of(segment));
+                let padding = " ".repeat(self.column_width - 2 - columns_of(segment));
                 let lifeline = self.paint(role_color, &lifeline(event.role).to_string());
                 // Bold, dim and red are added to the role's colour.
-                let segment = self.paint(&format!("{role_color}{code}"), segment);
+                let segment = self.paint(&format!("{role_color}{style}"), segment);
                 self.text.push_str(&format!("{lifeline} {segment}{padding}"));
             }
             self.end_line();

@@ -46,7 +46,7 @@ fn parse_time_of_day(text: &str) -> Option<Duration> {
 pub fn format_with_day(at: Duration, start: Duration) -> String {
     match day(at).saturating_sub(day(start)) {
         0 => TimeOfDay(at).to_string(),
-        later => format!("{}/{}", later + 1, TimeOfDay(at)),
+        days_later => format!("{}/{}", days_later + 1, TimeOfDay(at)),
     }
 }
 
@@ -67,8 +67,8 @@ pub fn resolve(
     if let Some(day_number) = day_number {
         return on_day(day(start) + u64::from(day_number) - 1);
     }
-    let mut days = (day(start).saturating_sub(1)..=day(end) + 1).map(on_day);
-    let inside = days.clone().find(|at| (earliest..=end).contains(at));
+    let mut candidates = (day(start).saturating_sub(1)..=day(end) + 1).map(on_day);
+    let in_range = candidates.clone().find(|at| (earliest..=end).contains(at));
     let distance = |at: &Duration| start.saturating_sub(*at).max(at.saturating_sub(end));
-    inside.or_else(|| days.by_ref().min_by_key(distance)).unwrap_or(of_day)
+    in_range.or_else(|| candidates.by_ref().min_by_key(distance)).unwrap_or(of_day)
 }

@@ -32,7 +32,7 @@ struct ProcessSpan {
 
 impl ProcessSpan {
     /// Has it led, or taken a heartbeat or an entry from a leader?
-    fn has_followed(&self, lines: &[LogLine]) -> bool {
+    fn has_rejoined(&self, lines: &[LogLine]) -> bool {
         let mut own_lines = lines[self.first..=self.last].iter().filter(|line| line.event.node == self.node);
         own_lines.any(|line| match line.event.fact {
             Fact::HeartbeatReceived { .. } | Fact::Installed { .. } | Fact::Append { .. } => true,
@@ -44,7 +44,7 @@ impl ProcessSpan {
 /// The four runs under their names in README.md, and two more questions; each with its answer.
 pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
-    let processes = processes(lines);
+    let processes = process_spans(lines);
     [
         ("typical run", typical_run(lines)),
         ("split vote", split_vote(lines)),
@@ -55,18 +55,24 @@ pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     ]
 }
 
-fn processes(lines: &[LogLine]) -> Vec<ProcessSpan> {
+fn process_spans(lines: &[LogLine]) -> Vec<ProcessSpan> {
     let mut processes: Vec<ProcessSpan> = Vec::new();
-    let mut last: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for (at, line) in lines.iter().enumerate() {
+    let mut latest_process: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for (position, line) in lines.iter().enumerate() {
         let node = line.event.node;
-        let before = last.get(&node).copied();
-        match before.filter(|_| !line.is_first) {
-            Some(process) => processes[process].last = at,
+        let previous_process = latest_process.get(&node).copied();
+        match previous_process.filter(|_| !line.is_first) {
+            Some(process) => processes[process].last = position,
             None => {
-                before.into_iter().for_each(|process| processes[process].next = Some(at));
-                last.insert(node, processes.len());
-                processes.push(ProcessSpan { node, first: at, last: at, is_restart: before.is_some(), next: None });
+                previous_process.into_iter().for_each(|process| processes[process].next = Some(position));
+                latest_process.insert(node, processes.len());
+                processes.push(ProcessSpan {
+                    node,
+                    first: position,
+                    last: position,
+                    is_restart: previous_process.is_some(),
+                    next: None,
+                });
             }
         }
     }
@@ -80,11 +86,11 @@ fn is_election(line: &LogLine) -> bool {
 /// An election, and then a client's entry that is appended and committed.
 fn typical_run(lines: &[LogLine]) -> Observation {
     let Some(first) = lines.iter().position(is_election) else { return not_seen("no line shows a leader's election") };
-    let append = (first..lines.len()).find_map(|at| match &lines[at].event.fact {
-        Fact::Append { span, source: Source::Client } => Some((at, span.first.index)),
+    let append = (first..lines.len()).find_map(|i| match &lines[i].event.fact {
+        Fact::Append { span, source: Source::Client } => Some((i, span.first.index)),
         _ => None,
     });
-    let commit = append.and_then(|(at, index)| (at..lines.len()).find(|at| commit_index(&lines[*at]) >= Some(index)));
+    let commit = append.and_then(|(i, index)| (i..lines.len()).find(|i| commit_index(&lines[*i]) >= Some(index)));
     let Some(commit) = commit else { return not_seen("a leader was elected, but no client's entry was committed") };
     let description = format!("{} was elected, and a client's entry was committed", lines[first].event.node);
     Observation::Seen { description, lines: vec![first, commit] }
@@ -93,11 +99,11 @@ fn typical_run(lines: &[LogLine]) -> Observation {
 /// A leader's process that ended, and the next election of a later term. The winner must have been running all the
 /// time: a restart of the whole cluster is no dead-leader run.
 fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
-    let elections: Vec<usize> = (0..lines.len()).filter(|at| is_election(&lines[*at])).collect();
-    let next = |process: &ProcessSpan| {
+    let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election(&lines[*i])).collect();
+    let next_election = |process: &ProcessSpan| {
         let term = lines[process.last].event.term;
-        let later = &elections[elections.partition_point(|at| *at <= process.last)..];
-        later.iter().copied().find(|at| lines[*at].event.term > term)
+        let later = &elections[elections.partition_point(|i| *i <= process.last)..];
+        later.iter().copied().find(|i| lines[*i].event.term > term)
     };
     let ended_as_leader = |process: &&ProcessSpan| lines[process.last].event.role == Role::Leader;
     // That a leader's log ends does not show a stop: the run may just end there. So the leader counts as stopped only
@@ -105,16 +111,17 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let stops: Vec<(&ProcessSpan, Option<usize>)> = processes
         .iter()
         .filter(ended_as_leader)
-        .map(|process| (process, next(process)))
-        .filter(|(process, next)| next.is_some() || process.next.is_some())
+        .map(|process| (process, next_election(process)))
+        .filter(|(process, election)| election.is_some() || process.next.is_some())
         .collect();
     let starts: BTreeSet<(NodeId, usize)> = processes.iter().map(|process| (process.node, process.first)).collect();
     let winner_kept_running = |stop: &ProcessSpan, election: &usize| {
         let winner = lines[*election].event.node;
         starts.range((winner, stop.last)..(winner, *election)).next().is_none()
     };
-    let Some((process, next)) =
-        stops.iter().find_map(|(stop, next)| Some((stop, next.filter(|next| winner_kept_running(stop, next))?)))
+    let Some((process, election)) = stops
+        .iter()
+        .find_map(|(stop, election)| Some((stop, election.filter(|election| winner_kept_running(stop, election))?)))
     else {
         return match stops.first() {
             None => not_seen("no leader was stopped"),
@@ -123,10 +130,10 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
             }
         };
     };
-    let (old, new) = (&lines[process.last].event, &lines[next].event);
+    let (old, new) = (&lines[process.last].event, &lines[election].event);
     let description =
         format!("{}, leader of t{}, goes silent, and {} leads t{}", old.node, old.term, new.node, new.term);
-    Observation::Seen { description, lines: vec![process.last, next] }
+    Observation::Seen { description, lines: vec![process.last, election] }
 }
 
 /// The index through which the node has committed entries, if the line shows it.
@@ -142,21 +149,21 @@ fn commit_index(line: &LogLine) -> Option<Index> {
 /// Has each node committed the same entries? The last line in which a node names its commit index counts.
 fn committed_on_all_nodes(logs: &Logs) -> Observation {
     let mut last_commits: BTreeMap<NodeId, (Index, Option<usize>)> = BTreeMap::new();
-    for (number, line) in logs.lines.iter().enumerate() {
+    for (position, line) in logs.lines.iter().enumerate() {
         let last = last_commits.entry(line.event.node).or_default();
-        *last = commit_index(line).map_or(*last, |index| (index, Some(number)));
+        *last = commit_index(line).map_or(*last, |index| (index, Some(position)));
     }
     let max_commit = last_commits.values().map(|(index, _)| *index).max().unwrap_or(0);
     if max_commit == 0 {
         return not_seen("no entry is committed");
     }
-    let behind: Vec<String> = last_commits
+    let lagging: Vec<String> = last_commits
         .iter()
         .filter(|(_, (index, _))| *index < max_commit)
         .map(|(node, (index, _))| format!("{node} has committed only through {index}"))
         .collect();
-    if !behind.is_empty() {
-        return Observation::NotSeen(format!("entry {max_commit} is committed, but {}", behind.join(", ")));
+    if !lagging.is_empty() {
+        return Observation::NotSeen(format!("entry {max_commit} is committed, but {}", lagging.join(", ")));
     }
     match logs.silent().len() {
         0 => {
@@ -179,14 +186,14 @@ struct Restart {
     /// The first line that shows that it has everything through `target_index`.
     caught_up_at: Option<usize>,
     /// It leads, or took a heartbeat or an entry from a leader.
-    has_followed: bool,
+    has_rejoined: bool,
     /// It was stopped again too soon to follow a leader and to get everything.
     stopped_early: bool,
 }
 
-fn restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
+fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     // For each line: the highest index that any node has logged as committed up to there.
-    let commit_so_far: Vec<Index> = lines
+    let max_commit_at: Vec<Index> = lines
         .iter()
         .scan(0, |max_commit, line| {
             *max_commit = commit_index(line).unwrap_or(0).max(*max_commit);
@@ -194,17 +201,17 @@ fn restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
         })
         .collect();
     let restart = |process: &ProcessSpan| {
-        let target_index = process.first.checked_sub(1).map_or(0, |before| commit_so_far[before]);
-        let own_lines = || (process.first..=process.last).filter(|at| lines[*at].event.node == process.node);
-        let caught_up_at = own_lines().find(|at| commit_index(&lines[*at]).is_some_and(|index| index >= target_index));
-        let has_followed = process.has_followed(lines);
-        let stopped_early = (!has_followed || caught_up_at.is_none()) && was_stopped_early(lines, process);
-        Restart { node: process.node, first: process.first, target_index, caught_up_at, has_followed, stopped_early }
+        let target_index = process.first.checked_sub(1).map_or(0, |before| max_commit_at[before]);
+        let own_lines = || (process.first..=process.last).filter(|i| lines[*i].event.node == process.node);
+        let caught_up_at = own_lines().find(|i| commit_index(&lines[*i]).is_some_and(|index| index >= target_index));
+        let has_rejoined = process.has_rejoined(lines);
+        let stopped_early = (!has_rejoined || caught_up_at.is_none()) && was_stopped_early(lines, process);
+        Restart { node: process.node, first: process.first, target_index, caught_up_at, has_rejoined, stopped_early }
     };
     // On a running cluster, a story keeps a crashed node isolated, and crashes it once more for its restart.
     let is_isolated = |process: &ProcessSpan| {
         let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
-        has_crashed && !process.has_followed(lines)
+        has_crashed && !process.has_rejoined(lines)
     };
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
 }
@@ -228,9 +235,10 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
 
 /// The nodes whose last process never followed a leader: their story is incomplete.
 pub fn never_rejoined(logs: &Logs) -> Vec<String> {
-    let all = restarts(&logs.lines, &processes(&logs.lines));
-    let last: BTreeMap<NodeId, Restart> = all.into_iter().map(|restart| (restart.node, restart)).collect();
-    let never_rejoined = last.into_values().filter(|restart| !restart.has_followed && !restart.stopped_early);
+    let restarts = find_restarts(&logs.lines, &process_spans(&logs.lines));
+    let last_restarts: BTreeMap<NodeId, Restart> =
+        restarts.into_iter().map(|restart| (restart.node, restart)).collect();
+    let never_rejoined = last_restarts.into_values().filter(|restart| !restart.has_rejoined && !restart.stopped_early);
     never_rejoined
         .map(|restart| {
             let place = logs.lines.get(restart.first).map(|line| logs.format_place(line.place)).unwrap_or_default();
@@ -241,15 +249,15 @@ pub fn never_rejoined(logs: &Logs) -> Vec<String> {
 
 /// A node that starts again gets everything that was committed when it came back, from a leader or as one.
 fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
-    let all = restarts(lines, processes);
-    let names = |restarts: &[&Restart]| {
+    let restarts = find_restarts(lines, processes);
+    let node_names = |restarts: &[&Restart]| {
         let nodes: BTreeSet<NodeId> = restarts.iter().map(|restart| restart.node).collect();
         nodes.iter().map(NodeId::to_string).collect::<Vec<_>>()
     };
-    let (stopped, checked): (Vec<&Restart>, Vec<&Restart>) = all.iter().partition(|restart| restart.stopped_early);
-    let behind: Vec<&Restart> =
-        checked.iter().copied().filter(|restart| !restart.has_followed || restart.caught_up_at.is_none()).collect();
-    let suffix = match names(&stopped).join(", ") {
+    let (stopped, checked): (Vec<&Restart>, Vec<&Restart>) = restarts.iter().partition(|restart| restart.stopped_early);
+    let lagging: Vec<&Restart> =
+        checked.iter().copied().filter(|restart| !restart.has_rejoined || restart.caught_up_at.is_none()).collect();
+    let suffix = match node_names(&stopped).join(", ") {
         nodes if nodes.is_empty() => nodes,
         nodes => format!("; stopped again before catching up: {nodes}"),
     };
@@ -257,15 +265,15 @@ fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
     if count == 0 {
         return Observation::NotSeen(format!("no node was restarted{suffix}"));
     }
-    if !behind.is_empty() {
+    if !lagging.is_empty() {
         return Observation::NotSeen(format!(
             "{} of {count} restarts do not show it: {}{suffix}",
-            behind.len(),
-            names(&behind).join(", ")
+            lagging.len(),
+            node_names(&lagging).join(", ")
         ));
     }
     let target_index = checked.iter().map(|restart| restart.target_index).max().unwrap_or(0);
-    let nodes = names(&checked);
+    let nodes = node_names(&checked);
     let verb = if nodes.len() > 1 { "have" } else { "has" };
     let description = format!(
         "{count} of {count} restarts; {} {verb} caught up through entry {target_index}{suffix}",
@@ -281,33 +289,35 @@ fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
 fn split_vote(lines: &[LogLine]) -> Observation {
     let won_terms: BTreeSet<Term> = lines.iter().filter(|line| is_election(line)).map(|line| line.event.term).collect();
     let mut first_candidacy: BTreeMap<Term, usize> = BTreeMap::new();
-    let split = lines.iter().enumerate().find_map(|(number, line)| {
+    let split = lines.iter().enumerate().find_map(|(position, line)| {
         let event = &line.event;
         let becomes_candidate = event.role == Role::Candidate && matches!(event.fact, Fact::State { .. });
-        let first = *first_candidacy.entry(event.term).or_insert(becomes_candidate.then_some(number)?);
+        let first = *first_candidacy.entry(event.term).or_insert(becomes_candidate.then_some(position)?);
         let split = lines[first].event.node != event.node && !won_terms.contains(&event.term);
-        split.then_some((first, number))
+        split.then_some((first, position))
     });
     let Some((first, second)) = split else { return not_seen("no two candidates split the votes of a term") };
     let term = lines[second].event.term;
-    let next = (second..lines.len()).find(|at| is_election(&lines[*at]) && lines[*at].event.term > term);
-    let Some(next) = next else { return Observation::NotSeen(format!("nobody won t{term}, and no election follows")) };
-    let leader = &lines[next].event;
+    let election = (second..lines.len()).find(|i| is_election(&lines[*i]) && lines[*i].event.term > term);
+    let Some(election) = election else {
+        return Observation::NotSeen(format!("nobody won t{term}, and no election follows"));
+    };
+    let leader = &lines[election].event;
     let description = format!("nobody won t{term}, and {} leads t{}", leader.node, leader.term);
-    Observation::Seen { description, lines: vec![first, second, next] }
+    Observation::Seen { description, lines: vec![first, second, election] }
 }
 
 /// A follower's process that ended, and started again while the same leader kept leading.
 fn dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
-    let leader_lines: Vec<usize> = (0..lines.len()).filter(|at| lines[*at].event.role == Role::Leader).collect();
+    let leader_lines: Vec<usize> = (0..lines.len()).filter(|i| lines[*i].event.role == Role::Leader).collect();
     let stop = processes.iter().find_map(|process| {
         let (end, restart_line) = (&lines[process.last].event, process.next?);
-        let leader_line = *leader_lines.get(leader_lines.partition_point(|at| *at < restart_line))?;
+        let leader_line = *leader_lines.get(leader_lines.partition_point(|i| *i < restart_line))?;
         let same_term = end.role == Role::Follower && lines[leader_line].event.term == end.term;
-        (same_term && process.has_followed(lines)).then_some([process.last, restart_line, leader_line])
+        (same_term && process.has_rejoined(lines)).then_some([process.last, restart_line, leader_line])
     });
     let Some(evidence) = stop else { return not_seen("no follower was stopped and restarted under the same leader") };
-    let [node, _, leader] = evidence.map(|line| &lines[line].event);
-    let description = format!("{} was down, and {} stayed the leader of t{}", node.node, leader.node, leader.term);
+    let [follower, _, leader] = evidence.map(|line| &lines[line].event);
+    let description = format!("{} was down, and {} stayed the leader of t{}", follower.node, leader.node, leader.term);
     Observation::Seen { description, lines: evidence.to_vec() }
 }

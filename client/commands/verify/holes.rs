@@ -14,10 +14,10 @@ pub fn silent_nodes(logs: &Logs) -> Option<String> {
 /// The first holes, and how many more there are.
 pub fn summarize(logs: &Logs) -> Vec<String> {
     let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
-    let more = holes.len().saturating_sub(MAX_HOLES);
-    if more > 0 {
+    let omitted = holes.len().saturating_sub(MAX_HOLES);
+    if omitted > 0 {
         holes.truncate(MAX_HOLES);
-        holes.push(format!("{more} more like this"));
+        holes.push(format!("{omitted} more like this"));
     }
     holes
 }

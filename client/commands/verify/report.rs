@@ -20,15 +20,15 @@ struct Report {
 }
 
 impl Report {
-    fn line(&mut self, line: &str) {
+    fn push_line(&mut self, line: &str) {
         self.text.push_str(line);
         self.text.push('\n');
     }
 
     /// A line that begins with a word in a colour.
-    fn item(&mut self, word: &str, code: &str, text: &str) {
-        let painted = if self.colors { format!("\x1b[{code}m{word}\x1b[0m") } else { word.to_string() };
-        self.line(&format!("{painted}  {text}"));
+    fn push_item(&mut self, label: &str, color: &str, text: &str) {
+        let painted = if self.colors { format!("\x1b[{color}m{label}\x1b[0m") } else { label.to_string() };
+        self.push_line(&format!("{painted}  {text}"));
     }
 
     /// The lines that contradict each other.
@@ -40,38 +40,39 @@ impl Report {
     }
 
     /// Adds a line of the logs, indented, with its file and line number.
-    fn quote(&mut self, logs: &Logs, number: usize) {
-        if let Some(line) = logs.lines.get(number) {
-            self.line(&format!("        {}  {}", logs.format_place(line.place), line.event));
+    fn quote(&mut self, logs: &Logs, position: usize) {
+        if let Some(line) = logs.lines.get(position) {
+            self.push_line(&format!("        {}  {}", logs.format_place(line.place), line.event));
         }
     }
 }
 
 /// The whole report.
-pub fn format_report(logs: &Logs, judgement: &Judgement, checklist: &[(&str, Observation)], colors: bool) -> String {
+pub fn format_report(logs: &Logs, results: &Judgement, checklist: &[(&str, Observation)], colors: bool) -> String {
     let mut report = Report { text: String::new(), colors };
-    report.line(&format_header(logs));
+    report.push_line(&format_header(logs));
     write_holes(&mut report, logs);
-    report.line("");
+    report.push_line("");
     for property in Property::ALL {
-        if let Some(verdict) = judgement.verdicts.get(&property) {
+        if let Some(verdict) = results.verdicts.get(&property) {
             write_verdict(&mut report, logs, property, verdict);
         }
     }
-    if !judgement.holds() {
-        report
-            .line("      Each FAIL shows the first violation. After it, only the term of the faulty node is trusted,");
-        report.line("      until its next lines show its state again. So each property gets its own result.");
+    if !results.holds() {
+        report.push_line(
+            "      Each FAIL shows the first violation. After it, only the term of the faulty node is trusted,",
+        );
+        report.push_line("      until its next lines show its state again. So each property gets its own result.");
     }
-    report.line("");
-    report.line("The lab's checklist");
+    report.push_line("");
+    report.push_line("The lab's checklist");
     for (item_name, observation) in checklist {
         match observation {
-            Observation::Seen { description: what, lines } => {
-                report.item("seen    ", "32", &format!("{item_name}: {what}"));
-                lines.iter().take(MAX_EVIDENCE).for_each(|number| report.quote(logs, *number));
+            Observation::Seen { description, lines } => {
+                report.push_item("seen    ", "32", &format!("{item_name}: {description}"));
+                lines.iter().take(MAX_EVIDENCE).for_each(|position| report.quote(logs, *position));
             }
-            Observation::NotSeen(reason) => report.item("not seen", "33", &format!("{item_name}: {reason}")),
+            Observation::NotSeen(reason) => report.push_item("not seen", "33", &format!("{item_name}: {reason}")),
         }
     }
     report.text
@@ -81,13 +82,13 @@ pub fn format_report(logs: &Logs, judgement: &Judgement, checklist: &[(&str, Obs
 fn format_header(logs: &Logs) -> String {
     let count = |predicate: fn(&Event) -> bool| logs.lines.iter().filter(|line| predicate(&line.event)).count();
     let starts = count(|event| matches!(event.fact, Fact::Start { .. }));
-    let leaders = count(|event| event.role == Role::Leader && matches!(event.fact, Fact::State { .. }));
+    let elections = count(|event| event.role == Role::Leader && matches!(event.fact, Fact::State { .. }));
     let nodes: Vec<String> = logs.nodes().iter().map(NodeId::to_string).collect();
     let mut text = match (logs.lines.first(), logs.lines.last()) {
         (Some(first), Some(last)) => {
             let (from, to) = (TimeOfDay(first.event.at), TimeOfDay(last.event.at));
             let lines = logs.lines.len();
-            format!("{lines} lines of {}, {from} to {to}; starts: {starts}, elections: {leaders}", nodes.join(", "))
+            format!("{lines} lines of {}, {from} to {to}; starts: {starts}, elections: {elections}", nodes.join(", "))
         }
         _ => "no log lines".to_owned(),
     };
@@ -103,27 +104,29 @@ fn format_header(logs: &Logs) -> String {
 
 fn write_holes(report: &mut Report, logs: &Logs) {
     if let Some(nodes) = holes::silent_nodes(logs) {
-        report.line(&format!("hole  no log output from {nodes}: checked only through the other nodes"));
+        report.push_line(&format!("hole  no log output from {nodes}: checked only through the other nodes"));
     }
     if logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster) {
-        report.line("hole  no PEER line shows that all nodes were connected: unconnected nodes are checked separately");
+        report.push_line(
+            "hole  no PEER line shows that all nodes were connected: unconnected nodes are checked separately",
+        );
     }
-    holes::summarize(logs).iter().for_each(|hole| report.line(&format!("hole  {hole}")));
+    holes::summarize(logs).iter().for_each(|hole| report.push_line(&format!("hole  {hole}")));
 }
 
 fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
-    let evidence = property.count_unit();
+    let unit = property.count_unit();
     match verdict {
         Verdict::Holds(count) if property == Property::Heartbeats => {
-            report.item("PASS", "32", &format!("{property:<64} {evidence}: {count}; intervals are not checked"));
+            report.push_item("PASS", "32", &format!("{property:<64} {unit}: {count}; intervals are not checked"));
         }
-        Verdict::Holds(count) => report.item("PASS", "32", &format!("{property:<64} {evidence}: {count}")),
+        Verdict::Holds(count) => report.push_item("PASS", "32", &format!("{property:<64} {unit}: {count}")),
         Verdict::NotSeen => {
-            report.item("----", "2", &format!("{property:<64} not checked: the output has no {evidence}"));
+            report.push_item("----", "2", &format!("{property:<64} not checked: the output has no {unit}"));
         }
         Verdict::Unjudged(violation) => {
             let reason = format!("inconclusive: {}; one of these lines has no valid mark", violation.why);
-            report.item("----", "33", &format!("{property}: {reason}"));
+            report.push_item("----", "33", &format!("{property}: {reason}"));
             report.quote_violation(logs, violation);
         }
         Verdict::Broken(violation) => {
@@ -131,7 +134,7 @@ fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: 
                 0 => String::new(),
                 more => format!(" (and {more} more)"),
             };
-            report.item("FAIL", "31", &format!("{property}: {}{more}", violation.why));
+            report.push_item("FAIL", "31", &format!("{property}: {}{more}", violation.why));
             report.quote_violation(logs, violation);
         }
     }

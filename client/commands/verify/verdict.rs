@@ -24,22 +24,22 @@ pub fn file_names(logs: &Logs) -> String {
 }
 
 /// The verdict in words, and the exit code.
-pub fn verdict(logs: &Logs, judgement: &Judgement) -> (String, u8) {
-    let violated = judgement.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
+pub fn verdict(logs: &Logs, results: &Judgement) -> (String, u8) {
+    let violated = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
     match violated {
         0 => {}
         1 => return ("FAIL: the protocol did not hold: 1 property is violated".to_owned(), 1),
         _ => return (format!("FAIL: the protocol did not hold: {violated} properties are violated"), 1),
     }
-    let inconclusive: Vec<String> = judgement.unjudged().map(|(property, _)| property.to_string()).collect();
+    let inconclusive: Vec<String> = results.unjudged().map(|(property, _)| property.to_string()).collect();
     if !inconclusive.is_empty() {
         let reason = "some lines contradict each other, but they may have been altered";
         return (format!("INCOMPLETE: {reason}: {}", inconclusive.join("; ")), 3);
     }
-    let missing = missing(logs, judgement);
+    let missing = missing_evidence(logs, results);
     if missing.is_empty() {
-        let checked = judgement.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
-        let total = judgement.verdicts.len();
+        let checked = results.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
+        let total = results.verdicts.len();
         return (format!("PASS: no violation found; checked {checked} of {total} properties{}", caveat(logs)), 0);
     }
     let more = match missing.len().saturating_sub(MAX_LISTED) {
@@ -58,7 +58,7 @@ pub fn caveat(logs: &Logs) -> &'static str {
 
 /// The last line, if there are several runs.
 pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
-    let count = |wanted: u8| codes.iter().filter(|code| **code == wanted).count();
+    let count = |exit_code: u8| codes.iter().filter(|code| **code == exit_code).count();
     let (pass, fail) = (count(0), count(1));
     let label = match (pass, fail) {
         (pass, _) if pass == codes.len() => "PASS",
@@ -70,13 +70,13 @@ pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
 }
 
 /// What a whole run shows and these logs do not.
-fn missing(logs: &Logs, judgement: &Judgement) -> Vec<String> {
+fn missing_evidence(logs: &Logs, results: &Judgement) -> Vec<String> {
     let mut missing = Vec::new();
     missing.extend(holes::silent_nodes(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, reason) in REQUIRED_PROPERTIES {
         // A node alone has nobody to send a heartbeat to.
         let is_required = property != Property::Heartbeats || logs.size() != Some(1);
-        if is_required && judgement.verdicts.get(&property) == Some(&Verdict::NotSeen) {
+        if is_required && results.verdicts.get(&property) == Some(&Verdict::NotSeen) {
             missing.push(reason.to_owned());
         }
     }

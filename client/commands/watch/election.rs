@@ -16,11 +16,12 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
     };
     let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
     let last_reset = events().rfind(|(i, event)| *i < vote_index && event.node == vote.node && resets_timer(event));
-    let (since, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
+    let (reset_index, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
     // A slow node may still vote in the previous election. A pre-vote is for the term after that of its line.
-    let is_later = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
-    let first_event =
-        events().find(|(i, event)| (since..vote_index).contains(i) && is_election_event(event) && is_later(event));
+    let is_for_later_term = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
+    let first_event = events().find(|(i, event)| {
+        (reset_index..vote_index).contains(i) && is_election_event(event) && is_for_later_term(event)
+    });
     first_event.map_or(vote_index, |(i, _)| i)
 }
 
@@ -35,7 +36,7 @@ fn is_vote(event: &Event) -> bool {
 fn is_election_event(event: &Event) -> bool {
     match &event.fact {
         Fact::State { .. } => event.role != Role::Follower,
-        Fact::Term { why, .. } => why.timer_left().is_some(),
+        Fact::Term { why: reason, .. } => reason.timer_left().is_some(),
         fact => fact.topic() == "VOTE",
     }
 }

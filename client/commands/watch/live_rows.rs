@@ -26,7 +26,7 @@ pub struct LiveRows {
     footer: Option<String>,
     /// The widths of the rows that will be rewritten. The cursor is in the line below them: so the prompt after Ctrl-C,
     /// messages on standard error and what the user types have a line of their own.
-    redrawable: Vec<usize>,
+    redrawable_widths: Vec<usize>,
 }
 
 impl LiveRows {
@@ -56,7 +56,7 @@ impl LiveRows {
 
     /// The user has typed a line, so the cursor has moved. The rows above that line stay as they are.
     pub fn handle_typed_line(&mut self) {
-        if !std::mem::take(&mut self.redrawable).is_empty() {
+        if !std::mem::take(&mut self.redrawable_widths).is_empty() {
             self.rows.discard_groups();
         }
     }
@@ -66,7 +66,7 @@ impl LiveRows {
         let mut finished = String::new();
         self.rows.take_finished().iter().for_each(|row| self.push_row(&mut finished, row, screen.width));
         let (widths, redrawable): (Vec<usize>, Vec<String>) = self.redrawable_rows(screen).into_iter().unzip();
-        let old_widths = std::mem::replace(&mut self.redrawable, widths);
+        let old_widths = std::mem::replace(&mut self.redrawable_widths, widths);
         // In a terminal that is narrower now they may take more lines, so they are not rewritten.
         if old_widths.is_empty() || !screen.is_rewritable || old_widths.iter().any(|columns| *columns > screen.width) {
             finished + &redrawable.concat()
@@ -81,9 +81,9 @@ impl LiveRows {
     fn push_row(&self, out: &mut String, row: &WatchRow, width: usize) {
         let (event, row_text) = match row {
             WatchRow::Event { nodes, event } => (event, row_text(nodes, event)),
-            WatchRow::Truncate { event, entries, reason: why } => {
+            WatchRow::Truncate { event, entries, reason } => {
                 let (role, term) = (event.role.letter(), event.term);
-                (event, format!("{} {role} t{term} TRUNCATE {entries}: {why}", event.node))
+                (event, format!("{} {role} t{term} TRUNCATE {entries}: {reason}", event.node))
             }
             WatchRow::Heartbeats(heartbeats) => (&heartbeats.event, heartbeats_text(heartbeats)),
             WatchRow::Faults(faults) => (&faults.last, faults_text(faults)),
@@ -97,8 +97,8 @@ impl LiveRows {
     }
 
     /// The rows that will be rewritten, with their widths. Each is cut to one line.
-    fn redrawable_rows(&self, Screen { width, is_rewritable: rewrites }: Screen) -> Vec<(usize, String)> {
-        if !rewrites || width <= TIME_WIDTH {
+    fn redrawable_rows(&self, Screen { width, is_rewritable }: Screen) -> Vec<(usize, String)> {
+        if !is_rewritable || width <= TIME_WIDTH {
             return Vec::new();
         }
         let faults = self.rows.faults().map(|faults| (&faults.last, faults_text(faults)));
@@ -137,10 +137,10 @@ fn row_text(nodes: &[NodeId], event: &Event) -> String {
 
 /// `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`
 fn heartbeats_text(heartbeats: &Heartbeats) -> String {
-    let Heartbeats { event, count, duration: lasted, .. } = heartbeats;
+    let Heartbeats { event, count, duration, .. } = heartbeats;
     let (row_text, topic) = (event.in_short(), event.fact.topic());
-    let counted = format!("{topic} {count} in {},", lasting(*lasted));
-    format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &counted, 1) } else { row_text })
+    let topic_with_count = format!("{topic} {count} in {},", lasting(*duration));
+    format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &topic_with_count, 1) } else { row_text })
 }
 
 /// `node_1, node_2, node_3 FAULT 74 lines, last: heal`

@@ -78,29 +78,31 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let colors = if only_restarted { palette::nodes_use_colors() } else { palette::use_colors() };
     let omits_marks = only_restarted && env::var("MARKS").is_ok_and(|marks| marks == "off");
     let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
-    let mut initial_batch = rows.as_mut().map(|rows| from_last_election(&incoming, options.cluster.size(), rows));
+    let mut initial_batch = rows.as_mut().map(|rows| receive_initial_batch(&incoming, options.cluster.size(), rows));
     let show_heartbeats = !arguments.has("--no-heartbeats");
-    let (mut lost, mut throttle, mut print_time) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
+    let (mut disconnected, mut throttle, mut print_time) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
     while let Some(mut batch) = initial_batch.take().or_else(|| receive_batch(&incoming, Duration::MAX)) {
-        let is_behind = batch.len() >= feed::MAX_BATCH_LEN;
-        if !lost.is_empty() && !is_behind {
+        let is_lagging = batch.len() >= feed::MAX_BATCH_LEN;
+        if !disconnected.is_empty() && !is_lagging {
             batch.extend(receive_until_quiet(&incoming));
         }
         if only_restarted {
             batch.retain(|item| matches!(item, FeedItem::Line(..)));
         }
-        let (mut lines, mut others) = (Vec::new(), Vec::new());
+        let (mut lines, mut other_items) = (Vec::new(), Vec::new());
         for feed_item in batch {
             match feed_item {
                 FeedItem::Line(_, line) if show_heartbeats || !line.is_heartbeat() => lines.push(line),
                 FeedItem::Line(..) => {}
-                other => others.push(other),
+                other => other_items.push(other),
             }
         }
         // On a terminal the START row already says that the node is back.
         let shows_start = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
-        let notices: String =
-            others.into_iter().filter_map(|item| connection_notice(item, &mut lost, shows_start)).collect();
+        let notices: String = other_items
+            .into_iter()
+            .filter_map(|item| connection_notice(item, &mut disconnected, shows_start))
+            .collect();
         order::sort(&mut lines, WatchedLine::event);
         if (rows.is_some() || print_time > SLOW_PIPE_THRESHOLD)
             && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::text)
@@ -126,14 +128,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             None => lines.iter().for_each(|line| line.write_to(&mut text, colors)),
         }
         let elapsed = throttle.print(&text)?;
-        print_time = if is_behind { print_time + elapsed } else { Duration::ZERO };
+        print_time = if is_lagging { print_time + elapsed } else { Duration::ZERO };
         report(notices);
     }
     Ok(())
 }
 
 /// The first items of the feed, after the lines that the nodes remember since the last election.
-fn from_last_election(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
+fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
     let deadline = Instant::now() + HISTORY_TIMEOUT;
     let (mut history, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
     while (responded.len() as u64) < cluster_size
@@ -174,15 +176,17 @@ fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
 /// The message on standard error, if a node is lost or back.
 fn connection_notice(
     item: FeedItem,
-    lost: &mut BTreeSet<NodeId>,
+    disconnected: &mut BTreeSet<NodeId>,
     shows_start: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     match item {
         FeedItem::Disconnected(node, reason) => {
-            lost.insert(node);
+            disconnected.insert(node);
             Some(format!("-- {node} is lost: {reason}\n"))
         }
-        FeedItem::Connected(node) if lost.remove(&node) && !shows_start(node) => Some(format!("-- {node} is back\n")),
+        FeedItem::Connected(node) if disconnected.remove(&node) && !shows_start(node) => {
+            Some(format!("-- {node} is back\n"))
+        }
         _ => None,
     }
 }

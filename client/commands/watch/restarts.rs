@@ -54,7 +54,7 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     let mut run_ids = BTreeMap::new();
     loop {
         // Docker may give the IP address to another node meanwhile, so an unexpected node must answer twice.
-        if let Some((mut idle, process)) = connect(address)
+        if let Some((mut idle_connection, process)) = connect(address)
             && std::mem::replace(&mut node, process.node) == node
         {
             let is_new = run_ids.insert(node, process.run_id).is_some_and(|previous| previous != process.run_id);
@@ -62,7 +62,9 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
                 return node;
             }
             // The request detects a connection that has failed without being closed.
-            while matches!(idle.receive_line(IDLE_TIMEOUT), Ok(None)) && request_id(&mut idle).is_some() {}
+            while matches!(idle_connection.receive_line(IDLE_TIMEOUT), Ok(None))
+                && query_node_id(&mut idle_connection).is_some()
+            {}
         }
         thread::sleep(RETRY_DELAY);
     }
@@ -70,23 +72,23 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
 
 /// Opens an idle connection, and identifies the process by the mark of its oldest buffered line.
 fn connect(address: &str) -> Option<(Connection, Process)> {
-    let mut idle = Connection::open(address, REQUEST_TIMEOUT).ok()?;
+    let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     // A node answers only after it has logged its first lines.
-    let node = request_id(&mut idle)?;
-    let mut output = Connection::open(address, REQUEST_TIMEOUT).ok()?;
-    let line_count = match output.request(&Request::Watch { past: true, marks: true }, REQUEST_TIMEOUT).ok()? {
+    let node = query_node_id(&mut idle_connection)?;
+    let mut log_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
+    let line_count = match log_connection.request(&Request::Watch { past: true, marks: true }, REQUEST_TIMEOUT).ok()? {
         Answer::Watching { node: watched, past } if watched == node => past.min(STARTUP_LINES),
         _ => return None,
     };
-    let read_line = |_| Some(WatchedLine::parse(output.receive_line(REQUEST_TIMEOUT).ok()??));
+    let read_line = |_| Some(WatchedLine::parse(log_connection.receive_line(REQUEST_TIMEOUT).ok()??));
     let lines: Vec<WatchedLine> = (0..line_count).map(read_line).collect::<Option<_>>()?;
     let (text, mark) = Mark::split(lines.first()?.text())?;
     let mut facts = lines.iter().filter_map(|line| Some(&line.event()?.fact));
     let is_self_restart = facts.any(|fact| matches!(fact, Fact::Fault { text } if text.starts_with(CRASH_ENDED)));
-    Some((idle, Process { node, run_id: mark.run_id(text), is_self_restart }))
+    Some((idle_connection, Process { node, run_id: mark.run_id(text), is_self_restart }))
 }
 
-fn request_id(connection: &mut Connection) -> Option<NodeId> {
+fn query_node_id(connection: &mut Connection) -> Option<NodeId> {
     match connection.request(&Request::Status, REQUEST_TIMEOUT) {
         Ok(Answer::Status(status)) => Some(status.node),
         _ => None,

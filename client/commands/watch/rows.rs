@@ -145,8 +145,8 @@ impl RowBuilder {
             Fact::Fault { .. } if let Some(faults) = StoryFaults::start(event, &self.stopped_timers) => {
                 self.faults = Some(faults)
             }
-            Fact::Truncate { first, last, why } if let Some(entries) = self.uncommitted.span(*first, *last) => {
-                self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: why.clone() });
+            Fact::Truncate { first, last, why: reason } if let Some(entries) = self.uncommitted.span(*first, *last) => {
+                self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
             }
             Fact::Term { .. } => self.push_term_change(event),
             _ => self.push_or_merge(event),
@@ -197,7 +197,7 @@ impl RowBuilder {
 fn is_shown_elsewhere(fact: &Fact) -> bool {
     match fact {
         Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } => true,
-        Fact::Term { why, .. } => why.timer_left().is_none(),
+        Fact::Term { why: reason, .. } => reason.timer_left().is_none(),
         Fact::Peer { state, .. } => *state == PeerState::Connected,
         _ => false,
     }

@@ -92,7 +92,7 @@ const EXPECTED_ROWS: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent t
 23:47:46 node_1 L t2 HEARTBEAT 2 in 2.0 s, sent to node_2, node_3
 "#;
 
-fn lines(text: &str) -> Vec<WatchedLine> {
+fn parse_lines(text: &str) -> Vec<WatchedLine> {
     text.trim_start().lines().map(WatchedLine::parse).collect()
 }
 
@@ -104,65 +104,66 @@ impl LiveRows {
 }
 
 /// What a terminal shows after this was written to it.
-fn emulate_terminal(shown: &mut Vec<String>, written: &str) {
-    let mut rows = written.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
-    if let Some((up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
-        let up: usize = up.parse().unwrap();
-        assert!(rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == up, "all are erased: {written:?}");
-        shown.truncate(shown.len() - up);
+fn emulate_terminal(screen: &mut Vec<String>, output: &str) {
+    let mut rows = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
+    if let Some((rows_up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
+        let rows_up: usize = rows_up.parse().unwrap();
+        assert!(rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == rows_up, "all are erased: {output:?}");
+        screen.truncate(screen.len() - rows_up);
         rows = rest.trim_start_matches("\x1b[J");
     }
     let rows = rows.replace("\x1b[K", "");
-    assert!(!rows.contains('\x1b'), "no other control code: {written:?}");
-    assert!(rows.is_empty() || rows.ends_with('\n'), "the cursor is on a row of its own: {written:?}");
-    shown.extend(rows.lines().map(str::to_string));
+    assert!(!rows.contains('\x1b'), "no other control code: {output:?}");
+    assert!(rows.is_empty() || rows.ends_with('\n'), "the cursor is on a row of its own: {output:?}");
+    screen.extend(rows.lines().map(str::to_string));
 }
 
 /// However the lines arrive, the heartbeats that go on are one row.
 #[test]
 fn leader_crash_and_restart_fit_on_one_screen() {
-    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
-    emulate_terminal(&mut shown, &live_rows.render_lines(&lines(SAMPLE_LOG), 80));
-    assert_eq!(shown.join("\n") + "\n", EXPECTED_ROWS);
-    assert!(shown.iter().all(|row| columns_of(row) <= 80));
-    let since_the_election = shown.iter().skip_while(|row| !row.contains("no heartbeat")).count();
-    assert!(since_the_election < 24, "{since_the_election} rows, and one for the cursor");
+    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
+    emulate_terminal(&mut screen, &live_rows.render_lines(&parse_lines(SAMPLE_LOG), 80));
+    assert_eq!(screen.join("\n") + "\n", EXPECTED_ROWS);
+    assert!(screen.iter().all(|row| columns_of(row) <= 80));
+    let rows_since_election = screen.iter().skip_while(|row| !row.contains("no heartbeat")).count();
+    assert!(rows_since_election < 24, "{rows_since_election} rows, and one for the cursor");
 
-    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
-    for line in lines(SAMPLE_LOG) {
-        emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80));
-        let heartbeats = shown.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
-        assert!(heartbeats <= 1, "{shown:#?}");
+    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
+    for line in parse_lines(SAMPLE_LOG) {
+        emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80));
+        let heartbeats = screen.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
+        assert!(heartbeats <= 1, "{screen:#?}");
     }
-    let heartbeats = |rows: &[String]| rows.iter().filter(|row| row.contains("HEARTBEAT")).cloned().collect::<Vec<_>>();
-    let at_once: Vec<String> = EXPECTED_ROWS.lines().map(str::to_string).collect();
-    assert_eq!(heartbeats(&shown), heartbeats(&at_once));
+    let heartbeat_rows =
+        |rows: &[String]| rows.iter().filter(|row| row.contains("HEARTBEAT")).cloned().collect::<Vec<_>>();
+    let expected_rows: Vec<String> = EXPECTED_ROWS.lines().map(str::to_string).collect();
+    assert_eq!(heartbeat_rows(&screen), heartbeat_rows(&expected_rows));
 }
 
 #[test]
 fn dumb_terminal_gets_no_control_codes() {
-    let (mut live_rows, dumb) =
+    let (mut live_rows, dumb_screen) =
         (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, is_rewritable: false });
-    let mut written = String::new();
-    for line in lines(SAMPLE_LOG) {
+    let mut output = String::new();
+    for line in parse_lines(SAMPLE_LOG) {
         live_rows.push(&line);
-        written.push_str(&live_rows.render(dumb));
+        output.push_str(&live_rows.render(dumb_screen));
     }
-    assert!(!written.contains(['\x1b', '\r']) && !written.contains("node_2, node_3\n"), "{written}");
+    assert!(!output.contains(['\x1b', '\r']) && !output.contains("node_2, node_3\n"), "{output}");
     live_rows.finish_groups();
-    written.push_str(&live_rows.render(dumb));
-    assert!(written.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"), "before a message: {written}");
+    output.push_str(&live_rows.render(dumb_screen));
+    assert!(output.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"), "before a message: {output}");
 }
 
 #[test]
 fn possibly_wrapped_rows_are_not_redrawn() {
-    let (mut live_rows, mut shown) = (LiveRows::new(true, None), String::new());
+    let (mut live_rows, mut output) = (LiveRows::new(true, None), String::new());
     let heartbeat = |second| {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };
     for (second, width) in [(1, 80), (3, 60), (5, 60), (7, 5)] {
-        shown.push_str(&live_rows.render_lines(&lines(&heartbeat(second)), width));
-        shown.push('|');
+        output.push_str(&live_rows.render_lines(&parse_lines(&heartbeat(second)), width));
+        output.push('|');
     }
     let row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
     let expected = [
@@ -171,28 +172,28 @@ fn possibly_wrapped_rows_are_not_redrawn() {
         format!("\x1b7\x1b[1A\r\x1b[K{}\x1b8", row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")),
         String::new(),
     ];
-    assert_eq!(shown, expected.join("|") + "|");
+    assert_eq!(output, expected.join("|") + "|");
 }
 
 /// A leader that is cut off goes on for a while. And where the leader is not heard, a follower's lines count.
 #[test]
 fn heartbeats_are_counted_per_leader() {
-    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
     let log = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:02.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:04.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:04.000 node_4 t2  FOLLOWER  HEARTBEAT  received from leader node_2";
-    lines(log).into_iter().for_each(|line| emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80)));
+    parse_lines(log).into_iter().for_each(|line| emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80)));
     let expected = [
         "12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to nobody",
         "12:00:04 node_3 F t2 HEARTBEAT 2 in 2.0 s, received from leader node_2",
     ];
-    assert_eq!(shown, expected);
+    assert_eq!(screen, expected);
     let lost = "12:00:05.000 node_3 t2  FOLLOWER  PEER       node_2 lost: closed by it\nthread 'x' panicked";
-    emulate_terminal(&mut shown, &live_rows.render_lines(&lines(lost), 80));
+    emulate_terminal(&mut screen, &live_rows.render_lines(&parse_lines(lost), 80));
     let lost = ["12:00:05 node_3 F t2 PEER node_2 lost: closed by it", "thread 'x' panicked"];
-    assert_eq!(shown, [expected, lost].concat());
+    assert_eq!(screen, [expected, lost].concat());
 }
 
 #[test]
@@ -220,37 +221,40 @@ fn rows_are_merged_only_without_losing_information() {
 12:00:19 node_1 F t1 FAULT healed
 12:00:29 node_2 F t1 FAULT healed
 "#;
-    assert_eq!(LiveRows::new(false, None).render_lines(&lines(log), 80), expected);
+    assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
 }
 
 /// The rows of these lines, if they arrive one by one.
 fn render_line_by_line(text: &str) -> Vec<String> {
-    let (mut live_rows, mut shown) = (LiveRows::new(false, None), Vec::new());
-    lines(text).into_iter().for_each(|line| emulate_terminal(&mut shown, &live_rows.render_lines(&[line], 80)));
-    shown
+    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
+    parse_lines(text).into_iter().for_each(|line| emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80)));
+    screen
 }
 
 #[test]
 fn last_election_starts_at_its_first_timeout() {
-    let first = |text: &str| lines(text).get(last_election(&lines(text))).map(|line| line.text()[..39].to_string());
-    let timeout = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
-    assert_eq!(first(SAMPLE_LOG).as_deref(), timeout);
-    let earlier = "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
+    let election_start =
+        |text: &str| parse_lines(text).get(last_election(&parse_lines(text))).map(|line| line.text()[..39].to_string());
+    let timeout_line = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
+    assert_eq!(election_start(SAMPLE_LOG).as_deref(), timeout_line);
+    let earlier_election =
+        "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
 23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
-    assert_eq!(first(&format!("{earlier}{SAMPLE_LOG}")).as_deref(), timeout);
+    assert_eq!(election_start(&format!("{earlier_election}{SAMPLE_LOG}")).as_deref(), timeout_line);
     // A slow node answers in the previous election after the next winner has got that leader's last heartbeat.
-    let late = "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
+    let late_vote =
+        "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
 23:47:26.000 node_3 t1  FOLLOWER  VOTE       granted to node_2\n23:47:26.965 node_1";
-    assert_eq!(first(&SAMPLE_LOG.replace("23:47:26.965 node_1", late)).as_deref(), timeout);
+    assert_eq!(election_start(&SAMPLE_LOG.replace("23:47:26.965 node_1", late_vote)).as_deref(), timeout_line);
     // The winner was restarted, and remembers nothing of it.
-    let voter: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
-    assert_eq!(first(&voter.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
+    let voter_lines: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
+    assert_eq!(election_start(&voter_lines.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
     // The winner has heard no leader since its start.
     let start = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
-    let restarted = format!("{earlier}\n{start}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
-    assert_eq!(first(&restarted).as_deref(), timeout);
+    let restarted = format!("{earlier_election}\n{start}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
+    assert_eq!(election_start(&restarted).as_deref(), timeout_line);
     let heartbeats: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.contains("HEARTBEAT")).collect();
-    assert_eq!(first(&heartbeats.join("\n")), None);
+    assert_eq!(election_start(&heartbeats.join("\n")), None);
 }
 
 #[test]
@@ -265,7 +269,7 @@ fn term_rows_precede_the_merged_vote_row() {
 12:00:07 node_2, node_3 F t1 VOTE granted to node_1
 12:00:07 node_1 L t1 STATE candidate -> leader: 2 of 3 votes
 ";
-    assert_eq!(LiveRows::new(false, None).render_lines(&lines(log), 80), expected);
+    assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
 }
 
 #[test]
@@ -297,7 +301,7 @@ fn only_story_faults_share_a_row() {
 }
 
 #[test]
-fn truncate_row_shows_strings_of_known_entries() {
+fn truncate_row_shows_strings_of_tracked_entries() {
     let log = r#"12:00:01.000 node_1 t1  LEADER    APPEND     2@1 "a" from client
 12:00:01.000 node_1 t1  LEADER    APPEND     3@1 "b" from client
 12:00:09.000 node_2 t2  LEADER    COMMIT     3@2 "c"
