@@ -40,7 +40,6 @@ Options:
     }),
 };
 
-/// The strings of the demonstration.
 const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -79,18 +78,18 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     print_next_steps(options)
 }
 
-/// Waits for a leader, without messages: at the start of a cluster it is normal that there is none.
+/// Waits for a leader without printing progress messages, because a cluster normally starts without a leader.
 fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
     let mut connection = ClusterConnection::new(options, Whom::Leader);
     connection.is_quiet = true;
     connection.leader_status()
 }
 
-/// Prints the leader, the address of the page, and what to do next.
+/// Prints the current leader, the URL of the web page, and suggested next commands.
 fn print_next_steps(options: &Options) -> Result<(), Failure> {
     let (leader, runner) = (wait_for_leader(options)?.node, options.runner());
     print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
-    // Compose passes the ports at which it publishes the service `web`.
+    // Compose sets `HTTP_PORTS` to the host ports of the `web` service.
     let ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
     if let Some(ports) = ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
         print_line(format_args!("The web page: http://localhost:{}/", ports.split('-').next().unwrap_or_default()))?;

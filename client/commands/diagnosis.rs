@@ -1,4 +1,5 @@
-//! The last line of `client status`: why the cluster cannot commit.
+//! Works out why the cluster cannot commit, for the last line of `client status`. A node is *untrusted* if it has lost
+//! its disk: its votes and acknowledgements do not count until it is readmitted.
 
 use raft_lab::types::{EntryId, NodeId, Role, majority};
 use raft_lab::wire::client::NodeStatus;
@@ -8,7 +9,7 @@ use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
 use crate::net::status::{NodeDetails, leader, untrusted_nodes};
 
-/// What the client knows about the nodes from which it has no answer.
+/// The state of the nodes for which the client has no status.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum AbsentNodes {
     /// All of them appear to be stopped.
@@ -19,10 +20,11 @@ pub enum AbsentNodes {
     NotQueried,
 }
 
-/// Returns the most important reason why the cluster cannot commit. The line says "yet" only if waiting can help.
-/// `hint` says how to make more nodes reachable.
+/// Returns the most important reason why the cluster cannot commit. The message contains "yet" only if the problem can
+/// go away by itself. `hint` tells the user how to make more nodes reachable.
 ///
-/// Nodes and links are assumed to work unless the answers show otherwise, so `None` is no proof of health.
+/// Nodes and links are assumed to work unless the answers show otherwise, so `None` does not prove that the cluster is
+/// healthy.
 pub fn find_commit_problem(
     answers: &[(&NodeStatus, &NodeDetails)],
     absent: AbsentNodes,
@@ -32,6 +34,7 @@ pub fn find_commit_problem(
     let (size, term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
     let view = ClusterView { answers, absent, size, untrusted: untrusted_nodes(&statuses) };
     let (answer_count, quorum) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
+    // Returns each node that a majority supports. The predicate takes the supporter first.
     let nodes_with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
         view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= quorum)
     };
@@ -41,7 +44,8 @@ pub fn find_commit_problem(
     let leader = leader(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
     let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
-    // A frozen node keeps its connections open for a while, so without a leader they prove nothing.
+    // A frozen node keeps its connections open for a while. If no node has a leader, open connections therefore do not
+    // prove that a majority is running.
     let is_majority_uncertain =
         may_commit && answer_count < quorum && statuses.iter().all(|status| status.leader.is_none());
     let is_blocked_by_data_loss =
@@ -77,13 +81,13 @@ pub fn find_commit_problem(
         } else if term > 0 {
             format!("Cannot commit yet: no leader of term {term} answers, so an election is needed.")
         } else {
-            // The status already says that the first election has not happened yet.
+            // `client status` already prints that the first election has not happened yet.
             return None;
         },
     )
 }
 
-/// What the answers show about each node, and each pair of nodes.
+/// The state of the nodes and their links, as far as the status answers show it.
 struct ClusterView<'a> {
     answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
     absent: AbsentNodes,
@@ -108,12 +112,13 @@ impl ClusterView<'_> {
         self.details(node).and_then(|details| details.faults.as_deref()).unwrap_or_default()
     }
 
-    /// Returns whether the node has answered, or is connected to one that has.
+    /// Returns whether the node has answered, or is connected to a node that has answered.
     fn appears_running(&self, node: NodeId) -> bool {
         self.answers.iter().any(|(status, _)| status.node == node || status.peers.contains(&(node, true)))
     }
 
-    /// An RPC needs both directions, so a problem at either end breaks the link.
+    /// Returns whether the nodes can exchange messages. An RPC needs both directions, so a problem at either end breaks
+    /// the link.
     fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
         let is_open = |a, b| {
             (self.appears_running(a) || self.absent != AbsentNodes::Stopped)
@@ -123,14 +128,15 @@ impl ClusterView<'_> {
         a == b || (is_open(a, b) && is_open(b, a))
     }
 
-    /// Returns whether the nodes are linked and trusted, and can have the same log.
+    /// Returns whether the nodes are linked and trusted, and either both or neither of them has a conflicting log.
     fn can_cooperate(&self, a: NodeId, b: NodeId) -> bool {
         let has_conflict = |node| self.status(node).is_some_and(NodeStatus::has_conflicting_log);
         let are_trusted = !self.untrusted.contains(&a) && !self.untrusted.contains(&b);
         self.is_linked(a, b) && are_trusted && has_conflict(a) == has_conflict(b)
     }
 
-    /// A node that has not answered may be a leader. A node rejects a leader of an earlier term.
+    /// Returns whether `follower` would accept entries from `leader`. A node that has not answered may be a leader. A
+    /// follower rejects a leader with a stale term.
     fn would_follow(&self, follower: NodeId, leader: NodeId) -> bool {
         let accepts = match (self.status(follower), self.status(leader)) {
             (follower, Some(leader)) => leader.leads() && follower.is_none_or(|follower| follower.term <= leader.term),
@@ -146,13 +152,14 @@ impl ClusterView<'_> {
         is_up_to_date && self.awaited_entry(candidate).is_none() && self.can_cooperate(voter, candidate)
     }
 
-    /// Returns the node's missing entry, unless it reaches all other nodes. It then gets the entry, or gives it up.
+    /// Returns the committed entry that the node has lost and is waiting for. Returns `None` if the node can reach all
+    /// other nodes, because it will then either recover the entry or stop waiting for it.
     fn awaited_entry(&self, node: NodeId) -> Option<EntryId> {
         self.details(node)?.missing_entry.filter(|_| !self.nodes(|peer| !self.can_cooperate(node, peer)).is_empty())
     }
 }
 
-/// Whether the fault stops all messages in at least one direction.
+/// Returns whether the fault blocks all messages in at least one direction.
 fn blocks_link(fault: &Fault) -> bool {
     matches!(fault, Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { what: Held::Hold, .. })
 }
@@ -165,7 +172,8 @@ mod tests {
     use super::*;
 
     /// Parses `NODE ROLE TERM LEADER CONNECTED [LAST [UNTRUSTED]][, FAULT]…`. In `2 follower 4 1 13`, node_2 follows
-    /// node_1 in term 4, and is connected to node_1 and node_3. `-` means none. A missing entry is always 5@1.
+    /// node_1 in term 4, and is connected to node_1 and node_3. `-` means none. A missing entry is always 5@1 (index 5,
+    /// term 1).
     fn parse_answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
@@ -192,7 +200,8 @@ mod tests {
         )
     }
 
-    /// Checks each case: the cluster's size, the state of the other nodes, and the answers, separated by ` | `.
+    /// Asserts that each case gets the `expected` diagnosis. A case consists of the cluster size, the state of the
+    /// absent nodes, and the answers, separated by ` | `.
     #[track_caller]
     fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
         for (size, absent, text) in cases {
@@ -214,12 +223,12 @@ mod tests {
             // An isolated candidate, and an isolated stale leader.
             (3, Stopped, "1 leader 4 1 2 | 2 follower 4 1 1 | 3 candidate 9 - -, cut 1 2"),
             (3, Stopped, "1 leader 4 1 -, cut 2 3 | 2 leader 5 2 3 | 3 follower 5 2 2"),
-            // Only the client cannot reach the followers, or the leader.
+            // The nodes are connected to each other, but the client cannot reach the followers or the leader.
             (3, Stopped, "1 leader 4 1 23"),
             (3, Stopped, "2 follower 4 1 13"),
             (3, MaybeRunning, "2 follower 4 1 13 | 3 follower 4 1 12"),
             (3, MaybeRunning, "1 leader 4 1 -, cut 2 3 | 3 follower 5 2 2"),
-            // The nodes that were not asked may have a leader.
+            // The nodes that were not queried may have a leader.
             (3, NotQueried, "1 leader 4 1 -, cut 2 3"),
             (3, NotQueried, "1 pre-candidate 4 - -"),
         ];

@@ -37,7 +37,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     }
     let mut pages = PageReader::new(options, arguments)?;
     if key == LOG_KEY {
-        // The log may be long, so each page is printed at once.
+        // The log may be long, so each page of results is printed as soon as it arrives.
         return log::print_from(&mut pages, 1, Page::print_strings);
     }
     let key: Arc<str> = key.as_str().into();

@@ -1,4 +1,5 @@
-//! `client log`: prints the committed strings in log order.
+//! `client log`: prints the committed strings in log order. The log is read in chunks called *pages*, either from the
+//! leader or from one node's *local copy*, which may be stale.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -33,9 +34,9 @@ Options:
     run: Action::WithCluster(run),
 };
 
-/// How often `--follow` asks again.
+/// How often `--follow` polls for new entries.
 const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a local copy may have no news before `--follow` looks at the other nodes.
+/// How long `--follow` reads a local copy without getting new entries before it looks for a newer copy.
 const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -49,10 +50,10 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     follow(&mut pages, from)
 }
 
-/// Prints each page as it comes, from this index on.
+/// Reads the log starting at index `from`, and prints each page as it arrives.
 pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
-    // The commit index at the first page. This prints no later entries: on a busy cluster it would never end.
+    // The commit index reported with the first page. Reading stops there, or it would never end on a busy cluster.
     let mut end_index = None;
     while let Ok(page) = next_page(pages, &mut reader)? {
         let Answer::End { next, commit } = page.end else {
@@ -66,12 +67,12 @@ pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Resul
             break;
         }
     }
-    // After a power failure, a node may know less of what is committed than before.
+    // After a power failure, a node's commit index may be lower than it was before.
     let reason = "the node restarted during the read, and does not yet know which later entries are committed";
     Err(Failure::Failed(format!("{reason}\nhelp: run the command again")))
 }
 
-/// Prints new strings until Ctrl-C. If a local copy cannot have any, it says why.
+/// Prints new strings until Ctrl-C. Warns if the local copy lags, or if its node has no contact with a majority.
 fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut reader = LogReader::new(from, pages.local);
     let (mut next_check, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
@@ -84,7 +85,7 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
         let page = next_page(pages, &mut reader)?;
         let new_entries = page.as_ref().ok().filter(|page| !page.items.is_empty());
         if should_check || new_entries.is_some() {
-            // Over a slow link, most of the time must not go into new connections.
+            // A check opens new connections. Wait longer on a slow link, so that checks do not take most of the time.
             next_check = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
         }
         if let Some(page) = new_entries {
@@ -111,7 +112,7 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
     }
 }
 
-/// The next page, or the last printed entry if the local copy ends before it.
+/// Reads the next page. If the local copy lacks the last printed entry, the inner `Err` contains that entry's ID.
 fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
     match pages.run(reader)? {
         ReadOutcome::Page(page) => Ok(Ok(pages.report_source(page))),
@@ -123,7 +124,7 @@ fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Pa
     }
 }
 
-/// The line of the first entry with this string, if it is on the first page.
+/// Returns the first entry with this string, formatted as in `client log`. Searches only the first page.
 pub fn find_entry(options: &Options, text: &str) -> Result<Option<String>, Failure> {
     let page = PageReader::new(options, &Arguments::default())?.next_page(&Request::Log { from: 1, local: false })?;
     Ok(page

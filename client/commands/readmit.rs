@@ -32,8 +32,8 @@ the command.
     run: Action::WithCluster(run),
 };
 
-/// The pause between two requests for the leader's status. A node that has just come back may be connected, but the
-/// leader learns a little later which disk it has.
+/// The delay after each request for the leader's status. A restarted node may already be connected shortly before the
+/// leader has received its disk ID.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -45,7 +45,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let leader = ClusterConnection::new(options, Whom::Leader);
     let mut request = ReadmitRequest { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
     loop {
-        // Each request leaves a line in the leader's log, but a request for its status does not.
+        // The leader logs every readmit request. To keep its output short, poll its status while waiting.
         if let LeaderLink::NotConnectedTo(_) = request.link {
             request.poll_link()?;
             continue;
@@ -54,7 +54,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             Answer::Appended(id) => {
                 return print_line(format_args!("ok {id} {node} is trusted again, with its new disk"));
             }
-            // The only other answer is `not-refused`.
+            // The only other answer is the error `not-refused`, which means that the node is already trusted.
             _ if request.may_be_committed => {
                 return print_line(format_args!("ok {node} is trusted again, with its new disk, or was before"));
             }
@@ -62,7 +62,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 LeaderLink::Established => {
                     return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
                 }
-                // Perhaps the node is not connected yet, and the leader does not know its disk.
+                // The node may not be connected yet, in which case the leader has not seen its new disk.
                 _ => request.poll_link()?,
             },
         }
@@ -72,17 +72,17 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 struct ReadmitRequest {
     node: NodeId,
     leader: ClusterConnection,
-    /// An earlier attempt got no answer, or no clear one.
+    /// True if an earlier attempt had an unknown outcome.
     may_be_committed: bool,
     link: LeaderLink,
 }
 
-/// Was the node connected to the leader a moment ago?
+/// The state of the node's connection to the leader at the last poll.
 #[derive(PartialEq)]
 enum LeaderLink {
     Unknown,
     Established,
-    /// It was not connected to this leader.
+    /// The node was not connected. Contains the leader's ID.
     NotConnectedTo(NodeId),
 }
 
@@ -97,7 +97,7 @@ impl ReadmitRequest {
         Ok(answer.map_err(|failure| self.explain_failure(failure))?.end)
     }
 
-    /// Asks the leader whether the node is connected to it, and pauses.
+    /// Updates `self.link` from the leader's status, then sleeps for [`STATUS_POLL_INTERVAL`].
     fn poll_link(&mut self) -> Result<(), Failure> {
         let node = self.node;
         let status = self.leader.leader_status().map_err(|failure| self.explain_failure(failure))?;

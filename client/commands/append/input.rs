@@ -1,4 +1,4 @@
-//! Converts the input of `client append` into changes.
+//! Converts the input of `client append` into write requests ([`Change`]).
 
 use std::io::{BufRead, Read};
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -12,16 +12,16 @@ use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// An upper bound on a line of `client log`: an entry's id, and a string in which each byte is escaped like `\u{1f}`.
+/// The maximum length of a line of `client log`: an entry ID, and a string in which each byte is escaped like `\u{1f}`.
 const MAX_QUOTED_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 
-/// The end of the error for an invalid line.
+/// The suffix of the error message for an invalid line.
 pub const REST_NOT_APPENDED: &str = "; this line and the following ones were not appended";
 
-/// The changes to make, in order. An invalid line is an error, and ends the input.
+/// The changes to send, in order. An invalid line yields an error and ends the input.
 pub type Input = Receiver<Result<Change, String>>;
 
-/// How a line of standard input holds its string.
+/// The format of the lines on standard input.
 #[derive(Clone, Copy, PartialEq)]
 pub enum LineFormat {
     Plain,
@@ -32,7 +32,7 @@ pub enum LineFormat {
 }
 
 impl LineFormat {
-    /// Returns the string in a line, which may have up to `max_bytes` bytes.
+    /// Extracts the string from a line. Fails if a quoted string is longer than `max_bytes` after unquoting.
     fn parse(self, line: String, max_bytes: usize) -> Result<String, String> {
         let unexpected = |expected| Err(format!("expected a line of {expected}, got {}", shorten(&line)));
         let quoted = match (self, line.split_once(' ')) {
@@ -52,7 +52,7 @@ impl LineFormat {
     }
 }
 
-/// Appends these strings to the list of the key. Without a key it appends the first of them to the log.
+/// Builds a change that appends `texts` to the list under `key`. Without a key, it appends the first text to the log.
 pub fn append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
     let mut texts = texts.iter().map(AsRef::as_ref);
     match key {
@@ -82,7 +82,7 @@ pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Op
     Ok(receiver)
 }
 
-/// One line of up to `max_bytes` bytes without its end; `None` at the end of the input.
+/// Reads one line of up to `max_bytes` bytes, without its line ending. Returns `None` at the end of the input.
 fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Result<Option<String>, String> {
     let mut line = Vec::new();
     let (bom, line_end_len) = ("\u{feff}", 2);
@@ -90,7 +90,7 @@ fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Re
         .take((bom.len() + max_bytes + line_end_len) as u64)
         .read_until(b'\n', &mut line)
         .map_err(|error| error.to_string())?;
-    // Windows puts this mark at the beginning of a file. It is not part of the text.
+    // Windows programs may start a file with a byte order mark (BOM), which is not part of the text.
     if line_number == 1 && line.starts_with(bom.as_bytes()) {
         line.drain(..bom.len());
     }

@@ -55,7 +55,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let (key, texts) = (arguments.value("--key"), &arguments.words[..]);
     let usage_error = |message: &str| Err(Failure::Usage(message.to_string()));
     let writer = Writer::from_arguments(options, arguments)?;
-    // After a lone -- a - is a text like any other.
+    // After the `--` separator, `-` is an ordinary string and does not mean standard input.
     let reads_stdin = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
     match texts {
         [] => usage_error("append expects TEXT…, or - to read standard input"),
@@ -72,7 +72,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
-    // This reports a wrong key before it reads any input.
+    // Validate the key before reading any input.
     append_change(key, &[""]).check().map_err(Failure::Usage)?;
     let resume = arguments.value("--resume").map(|value| {
         let message =
@@ -91,17 +91,17 @@ fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) ->
     write_pipelined(writer, &input, check, ProgressLine::new(true))
 }
 
-/// Makes the changes in their order, and prints a line for each.
+/// Sends the changes in order, and prints a line for each committed change.
 pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure> {
     changes.iter().try_for_each(Change::check).map_err(Failure::Usage)?;
     let (sender, receiver) = channel();
-    // `receiver` is not dropped yet, so sending cannot fail.
+    // `receiver` is still alive, so sending cannot fail.
     changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
     drop(sender);
     write_pipelined(writer, &receiver, None, ProgressLine::new(false))
 }
 
-/// The same with up to [`WINDOW`] changes under way at a time.
+/// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
 fn write_pipelined(
     mut writer: Writer,
     changes: &Input,
@@ -113,7 +113,7 @@ fn write_pipelined(
     let mut count = 0;
     let mut unprinted = Vec::new();
     let result = loop {
-        // After an error of the input or the output it still waits for the answers to what it has sent.
+        // After an input or output error, send nothing new, but still wait for the replies to pending requests.
         if input_result.is_ok() && output_result.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
             input_result = fill_window(&mut writer, changes);
         }
@@ -143,7 +143,7 @@ fn write_pipelined(
     }
     progress.finish(format_args!("{count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
     let Err(output_error) = output_result else { return result };
-    // The thread that reads may not have seen the end of the input yet.
+    // Wait briefly, because the input thread may not have reached the end of the input yet.
     let remainder = match (result, changes.recv_timeout(Duration::from_millis(200))) {
         (Err(failure), _) => format!("; {}", failure.message()),
         (_, Ok(Err(error))) => format!("; {error}"),
@@ -156,8 +156,8 @@ fn write_pipelined(
     Err(report_output_failure(output_error, &details, remainder.is_empty()))
 }
 
-/// Returns the failure of a command that could not print all replies because of `cause`. Prints `details`, the outcome
-/// of the strings, to standard error. If standard output was closed and `all_appended` is true, the exit code is 0.
+/// Reports that a command could not print all replies because of `cause`, and returns the command's failure. `details`
+/// describes which strings were appended. If standard output was closed and `all_appended` is true, the exit code is 0.
 pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
     let (code, cause) = match &cause {
         Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),
@@ -167,7 +167,7 @@ pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) 
     Failure::Reported(code)
 }
 
-/// Takes changes until the window is full. It waits for the next one only if no answer is missing.
+/// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
 fn fill_window(writer: &mut Writer, changes: &Input) -> Result<(), Failure> {
     while writer.pending() < WINDOW {
         let next = match writer.pending() {

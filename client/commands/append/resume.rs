@@ -1,6 +1,6 @@
 //! Checks the input of `append - --resume` against the data in the cluster.
 //!
-//! The nodes recognize a retry by its sequence number alone, and answer with the id of the original entry even if the
+//! The nodes recognise a retry by its sequence number alone, and reply with the ID of the original entry even if the
 //! text differs. A resumed command therefore reads each entry back before it prints `ok`. It does so for new lines too,
 //! because the interrupted command may still be running, and uses the same sequence numbers.
 
@@ -27,7 +27,7 @@ pub struct ResumeCheck {
     appended: u64,
     /// The number of lines checked so far.
     checked: u64,
-    /// The strings that remain of the last page of the log.
+    /// The unprocessed entries from the most recent chunk (page) that was read from the log.
     log_page: VecDeque<(EntryId, Arc<str>)>,
     has_warned: bool,
 }
@@ -37,13 +37,13 @@ enum Comparison {
     Equal,
     /// Later entries may have removed the information that the comparison needs.
     Unknown,
-    /// The line at this offset is the first that differs. The text says what the cluster has instead.
+    /// Contains the offset of the first line that differs, and a description of the stored data.
     Different(usize, String),
 }
 
 impl ResumeCheck {
-    /// Resumes the session, and takes the lines that are already appended from `input`. Queues the last of them in
-    /// `writer`, because the interrupted command may not have printed their answers.
+    /// Resumes the session, and consumes the lines of `input` that are already appended. The most recent of these lines
+    /// are queued in `writer` again, because the interrupted command may not have printed their replies.
     pub fn start(writer: &mut Writer, token: Resume, key: Option<&str>, input: &Input) -> Result<Self, Failure> {
         let (skipped, appended) = writer.resume(token)?;
         if skipped > 0 {
@@ -60,7 +60,7 @@ impl ResumeCheck {
             if line > skipped {
                 writer.push(change);
             } else if check.key.is_none() {
-                // The ids of these entries are unknown, but the log must have their strings in this order.
+                // The IDs of these entries are unknown, but the log must contain their strings in this order.
                 let Some(id) = check.find_in_log(from, change_text(&change))? else {
                     return Err(input_mismatch(&describe_difference(
                         line,
@@ -79,7 +79,8 @@ impl ResumeCheck {
         self.checked < self.appended
     }
 
-    /// Like [`Writer::advance`], but waits for all answers, and returns the changes only if they pass the check.
+    /// Like [`Writer::advance`], but waits for all replies, and adds the changes to `committed` only if they pass the
+    /// check.
     pub fn advance(&mut self, writer: &mut Writer, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         let (mut answered, mut result) = (Vec::new(), Ok(()));
         let (first, last) = (self.checked + 1, self.checked + writer.pending() as u64);
@@ -140,12 +141,13 @@ impl ResumeCheck {
         Ok(Comparison::Equal)
     }
 
-    /// A list stores only the id of its last change, so the lines are compared with the end of the list.
+    /// A list stores only the ID of its last change, so the lines are compared with the end of the list.
     fn compare_with_list(&mut self, key: &Arc<str>, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
         let Some(&(last, _)) = lines.last() else { return Ok(Comparison::Equal) };
         let get = |from| Request::Get { key: key.clone(), from, local: false };
         let key_mismatch =
             Comparison::Different(lines.len() - 1, format!("entry {last} did not append to {}", quote(key)));
+        // A read past the end of the list returns only the list's length and the ID of its last change.
         let total = match self.read(get(MAX_NUMBER))?.end {
             Answer::EndOfValues { changed, total, .. } if changed == last => total,
             Answer::EndOfValues { changed, .. } if changed > last => {
@@ -176,7 +178,7 @@ impl ResumeCheck {
         }
     }
 
-    /// Returns the first string at or after index `from`, and drops the earlier ones from `log_page`.
+    /// Returns the first entry with a string at or after index `from`, and drops earlier entries from `log_page`.
     fn next_in_log(&mut self, from: Index) -> Result<Option<(EntryId, Arc<str>)>, Failure> {
         self.log_page.drain(..self.log_page.partition_point(|(id, _)| id.index < from));
         if self.log_page.is_empty() {
@@ -193,13 +195,14 @@ impl ResumeCheck {
     }
 }
 
-/// Compares `lines` with the last `values` of a list whose last change is the last line. `length_matches_input` says
-/// that the list has exactly one value for each line of the input so far.
+/// Compares `lines` with `values`, the tail of a list. The last line must be the list's most recent change.
+/// `length_matches_input` is true if the list has exactly one value for each line of the input so far.
 fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], length_matches_input: bool) -> Comparison {
     let stored = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
     let is_equal = |offset: &usize| stored(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
-    // An unknown entry between two lines may have changed the list, so the lines before it prove nothing. The exception
-    // is a list of the right length that still has one of those lines in its place.
+    // If the entries of two lines are not adjacent, an entry between them may have changed the list. A mismatch before
+    // such a gap proves nothing, so the comparison starts after the last gap. However, if the list has the expected
+    // length, it is assumed to be intact from the first matching line on.
     let intact_offset = (0..lines.len()).find(is_equal).filter(|_| length_matches_input).unwrap_or(lines.len() - 1);
     let start =
         (1..=intact_offset).rfind(|offset| lines[offset - 1].0.index + 1 != lines[*offset].0.index).unwrap_or(0);

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Buckets for each power of two. The upper end of a bucket is 2.2 % above its lower end.
+/// The number of buckets per power of two. A bucket's upper bound is 2.2% above its lower bound.
 const SUB_BUCKETS: u32 = 32;
-/// The longest bar of the drawing, in characters.
+/// The width of the longest bar in the chart, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
 
 #[derive(Clone, Default)]
 pub struct Histogram {
-    /// How many latencies each bucket has.
+    /// Maps each bucket's index to its number of samples.
     buckets: BTreeMap<u32, u64>,
     pub max: Duration,
 }
@@ -32,7 +32,7 @@ impl Histogram {
         self.buckets.values().sum()
     }
 
-    /// The latency that `per_mille` of 1,000 operations do not exceed; at most 3 % too large.
+    /// Returns a percentile given in thousandths, such as 990 for p99. The result is at most 3% too high.
     pub fn percentile(&self, per_mille: u64) -> Duration {
         let mut remaining = (self.count() * per_mille).div_ceil(1000).max(1);
         let last = self.buckets.iter().find(|(_, count)| {
@@ -42,7 +42,7 @@ impl Histogram {
         last.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
     }
 
-    /// A bar for each power of two from the shortest latency to the longest.
+    /// Renders a bar chart with one bar per power of two, from the lowest latency to the highest.
     pub fn draw(&self) -> String {
         let mut powers: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
@@ -60,7 +60,7 @@ impl Histogram {
     }
 }
 
-/// The first bucket whose upper end is not below this latency.
+/// Returns the first bucket whose upper bound is at least `latency`.
 fn bucket_of(latency: Duration) -> u32 {
     let micros = latency.as_micros().max(1) as f64;
     (micros.log2() * f64::from(SUB_BUCKETS)).ceil() as u32
@@ -70,7 +70,7 @@ fn upper_bound(bucket: u32) -> Duration {
     Duration::from_secs_f64((f64::from(bucket) / f64::from(SUB_BUCKETS)).exp2() / 1e6)
 }
 
-/// `0.42 ms`.
+/// Formats a duration in milliseconds, like `0.42 ms`, `12.3 ms` or `123 ms`.
 pub fn format_millis(time: Duration) -> String {
     let millis = time.as_secs_f64() * 1000.0;
     match millis {

@@ -12,17 +12,18 @@ use raft_lab::wire::client::Request;
 use crate::net::leader::ClusterConnection;
 use crate::terminal::options::Options;
 
-/// The result of the last search.
+/// Caches the result of the last search.
 #[derive(Default)]
 pub struct LeaderSearch {
-    /// When the search ended, and the leader's address or a short error.
+    /// The time at which the search ended, and its result: the leader's address or a short error.
     last: Option<(Instant, Result<String, NoAnswer>)>,
-    /// If the search failed, the error with the state of each node and a `help:` line.
+    /// The full message of a failed search, including the state of each node and a `help:` line.
     pub full_error: Option<String>,
 }
 
 impl LeaderSearch {
-    /// Returns the leader's address. Searches for up to `timeout`, unless a search has ended since `failed_at`.
+    /// Returns the leader's address, searching for up to `timeout`. Reuses the cached result if it is newer than
+    /// `failed_at`, the time of the caller's last error.
     pub fn address(
         &mut self,
         options: &Options,
@@ -41,7 +42,7 @@ impl LeaderSearch {
         let result = match &self.full_error {
             None => Ok(leader.route.address().unwrap_or_default().to_string()),
             Some(_) if let Some(overload) = problems.find(|problem| problem.why == Why::Crowded) => Err(overload),
-            // Omit the duration and the details, so that equal errors share one count.
+            // Omit the duration and the details, so that the report can group equal errors.
             Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };
         self.last = Some((Instant::now(), result.clone()));

@@ -17,7 +17,7 @@ use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 
 pub struct ClusterOutput {
-    /// The whole lines since the last [`ClusterOutput::flush`].
+    /// The full log lines and messages buffered since the last [`ClusterOutput::flush`].
     lines: String,
     destination: Destination,
 }
@@ -36,7 +36,7 @@ enum Destination {
 }
 
 impl ClusterOutput {
-    /// On a terminal `footer` stays in the last row.
+    /// On a terminal, `footer` is always shown in the bottom row.
     pub fn new(colors: bool, footer: String) -> ClusterOutput {
         let mut output = ClusterOutput { lines: String::new(), destination: Destination::Stdout { colors } };
         if width::is_interactive() {
@@ -56,7 +56,7 @@ impl ClusterOutput {
         output
     }
 
-    /// The file with the whole lines, if standard output does not get them.
+    /// Returns the path of the log file, or `None` if the full lines go to standard output.
     pub fn log_file(&self) -> Option<&PathBuf> {
         if let Destination::Terminal { path, .. } = &self.destination { Some(path) } else { None }
     }
@@ -82,7 +82,7 @@ impl ClusterOutput {
         }
     }
 
-    /// A message of this program, of one line or several.
+    /// Adds a message from the client itself. It may have several lines.
     pub fn push_message(&mut self, message: &str) {
         for line in message.lines() {
             self.lines.push_str(&format!("client  | {line}\n"));
@@ -92,7 +92,7 @@ impl ClusterOutput {
         }
     }
 
-    /// The terminal has echoed a line that the user typed.
+    /// Call this after the user has typed a line, because the terminal's echo has moved the cursor.
     pub fn handle_typed_line(&mut self) {
         if let Destination::Terminal { rows, .. } = &mut self.destination {
             rows.handle_typed_line();
@@ -113,7 +113,8 @@ impl ClusterOutput {
     }
 }
 
-/// The file stays after the program has ended, so that `client verify` can read it.
+/// Returns a path in the temporary directory, with six random hexadecimal digits in its name. The file is not deleted
+/// on exit, so that `client verify` can read it.
 fn log_path() -> PathBuf {
     let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     directory.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))

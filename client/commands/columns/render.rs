@@ -10,16 +10,16 @@ use crate::terminal::output::Failure;
 use crate::terminal::palette;
 use crate::terminal::width::{columns_of, wrap};
 
-/// The time and the space after it, in characters.
+/// The width of the time column, including its trailing space, in characters.
 const TIME_WIDTH: usize = 13;
-/// The least width of a column, in characters, however narrow the terminal is.
+/// The minimum width of a node's column, in characters. It applies even if the terminal is too narrow.
 const MIN_COLUMN_WIDTH: usize = 16;
-/// After this many rows the names of the nodes appear again.
+/// The header is repeated after this many rows.
 const ROWS_PER_HEADER: usize = 50;
-/// How many bytes are printed at once.
+/// The buffer size at which the output is flushed.
 const FLUSH_BYTES: usize = 64 * 1024;
 
-/// Gives the table to `write`, in pieces of whole lines.
+/// Renders the table, and passes the text to `write` in chunks of complete lines.
 pub fn print_table(
     table: &Table,
     width: usize,
@@ -39,7 +39,7 @@ pub fn print_table(
             if row_number % ROWS_PER_HEADER == 1 {
                 renderer.push_header(table);
             }
-            // The clocks of the nodes differ a little, so a row may have an earlier time than the row before it.
+            // The nodes' clocks differ slightly, so a row may have an earlier time than the previous row.
             let at = row.line.event.at.max(previous_time.unwrap_or_default());
             if let Some(previous_time) = previous_time.replace(at) {
                 if time::day(previous_time) != time::day(at) {
@@ -97,7 +97,7 @@ impl Renderer {
         self.end_line();
     }
 
-    /// Adds a row that belongs to no node.
+    /// Adds a row with a dimmed label in the time column, such as "midnight" or the length of a gap.
     fn push_separator(&mut self, roles: &Roles, label: &str) {
         let label = self.paint("\x1b[2m", &pad(label, TIME_WIDTH - 1));
         self.text.push_str(&label);
@@ -120,7 +120,7 @@ impl Renderer {
         let event = &row.line.event;
         let missing_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
         let message = format!("{missing_note}{}", event.in_short());
-        // Three characters are for the lifeline and the spaces around the text.
+        // The lifeline and the spaces around the text take three characters.
         let wrapped = wrap(&message, self.column_width - 3);
         let style = paint::of_fact(&event.fact).unwrap_or_default();
         let role_color = paint::of_role(event.role);
@@ -134,7 +134,7 @@ impl Renderer {
                 }
                 let padding = " ".repeat(self.column_width - 2 - columns_of(segment));
                 let lifeline = self.paint(role_color, &lifeline(event.role).to_string());
-                // Bold, dim and red are added to the role's colour.
+                // The event's style (bold, dim or red) is applied on top of the role's colour.
                 let segment = self.paint(&format!("{role_color}{style}"), segment);
                 self.text.push_str(&format!("{lifeline} {segment}{padding}"));
             }
@@ -143,7 +143,8 @@ impl Renderer {
     }
 }
 
-/// The vertical line in the column of a running node. Each role has another one, for terminals without colours.
+/// Returns the character for the *lifeline*, the vertical line in the column of a running node. It differs by role, so
+/// that roles are visible without colours.
 fn lifeline(role: Role) -> char {
     match role {
         Role::Follower => '│',

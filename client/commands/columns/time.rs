@@ -10,12 +10,12 @@ use crate::terminal::output::Failure;
 /// The value of `--from` or `--to`.
 #[derive(Clone, Copy)]
 pub struct TimeBound {
-    /// The day of the log, from 1. `None`: the first day on which the time fits.
+    /// The day of the log, counted from 1. If `None`, [`resolve`] chooses the day.
     day: Option<u32>,
     of_day: Duration,
 }
 
-/// Reads a time of day, with a day before it or without: `2/12:00`. `flag` is the flag, for the error.
+/// Parses a time of day with an optional day number, like `12:00` or `2/12:00`. `flag` is used in the error message.
 pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
     let bound = match text.split_once('/') {
         None => parse_time_of_day(text).map(|of_day| TimeBound { day: None, of_day }),
@@ -30,7 +30,7 @@ pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
     })
 }
 
-/// Reads `12:00`, `12:00:07` or `12:00:07.416`.
+/// Parses `12:00`, `12:00:07` or `12:00:07.416`.
 fn parse_time_of_day(text: &str) -> Option<Duration> {
     let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
     let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
@@ -42,7 +42,8 @@ fn parse_time_of_day(text: &str) -> Option<Duration> {
     TimeOfDay::read(&full).filter(|time| time.to_string() == full).map(|time| time.0)
 }
 
-/// A time as `--from` takes it, in a log that begins at `start`. Later days have their number.
+/// Formats a time in the syntax of `--from`, for a log that begins at `start`. Times after the first day get a day
+/// number.
 pub fn format_with_day(at: Duration, start: Duration) -> String {
     match day(at).saturating_sub(day(start)) {
         0 => TimeOfDay(at).to_string(),
@@ -50,13 +51,13 @@ pub fn format_with_day(at: Duration, start: Duration) -> String {
     }
 }
 
-/// The number of the day on which this time is, from 0.
+/// Returns the day that contains this time, counted from 0.
 pub fn day(at: Duration) -> u64 {
     at.as_secs() / DAY.as_secs()
 }
 
-/// The moment of a limit in a log from `start` to `end`. Without a day it is the first one with this time of day
-/// between `earliest` and `end`; if there is none, the one that is nearest to the log.
+/// Converts a bound to a timestamp in a log that runs from `start` to `end`. A bound without a day resolves to its
+/// first occurrence between `earliest` and `end`, or failing that, to the occurrence nearest to the log.
 pub fn resolve(
     TimeBound { day: day_number, of_day }: TimeBound,
     earliest: Duration,

@@ -1,4 +1,5 @@
-//! Evaluates the lab's checklist: for each item, finds the log lines that demonstrate it.
+//! Evaluates the lab's checklist, which lists the situations that a student must demonstrate, such as a split vote. For
+//! each item, this module finds the log lines that show it. Lines are identified by their position in `Logs::lines`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,11 +8,11 @@ use raft_lab::event::{Fact, Source, StartSettings};
 use raft_lab::types::{Index, NodeId, Role, Term};
 use raft_lab::verify::logs::{LogLine, Logs};
 
-/// The answer to a question of the checklist.
+/// The result for one item of the checklist.
 pub enum Observation {
-    /// This run shows it: what has happened, and the numbers of the lines that prove it.
+    /// The log output shows the item. Contains a description and the positions of the relevant lines.
     Seen { description: String, lines: Vec<usize> },
-    /// This run does not show it, and why. That is no failure.
+    /// The log output does not show the item, which is not a failure. Contains the reason.
     NotSeen(String),
 }
 
@@ -19,19 +20,19 @@ fn not_seen(reason: &str) -> Observation {
     Observation::NotSeen(reason.to_owned())
 }
 
-/// A node's process from its start, or from where its log starts, to its last line.
+/// The positions of the first and last available log lines of one node process.
 struct ProcessSpan {
     node: NodeId,
     first: usize,
     last: usize,
-    /// The node has run before: this process is a restart.
+    /// True if the log output contains an earlier process of the same node.
     is_restart: bool,
     /// The first line of the node's next process, if there is one.
     next: Option<usize>,
 }
 
 impl ProcessSpan {
-    /// Has it led, or taken a heartbeat or an entry from a leader?
+    /// Returns whether the process was the leader, or received a heartbeat, an entry or a snapshot from a leader.
     fn has_rejoined(&self, lines: &[LogLine]) -> bool {
         let mut own_lines = lines[self.first..=self.last].iter().filter(|line| line.event.node == self.node);
         own_lines.any(|line| match line.event.fact {
@@ -41,7 +42,7 @@ impl ProcessSpan {
     }
 }
 
-/// The four runs under their names in README.md, and two more questions; each with its answer.
+/// Returns the name and result of each item. The first four items are the lab's four runs, as named in README.md.
 pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
     let processes = process_spans(lines);
@@ -83,7 +84,7 @@ fn is_election(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.fact, Fact::State { .. })
 }
 
-/// An election, and then a client's entry that is appended and committed.
+/// Looks for an election, followed by a client's entry that is appended and committed.
 fn typical_run(lines: &[LogLine]) -> Observation {
     let Some(first) = lines.iter().position(is_election) else { return not_seen("no line shows a leader's election") };
     let append = (first..lines.len()).find_map(|i| match &lines[i].event.fact {
@@ -96,8 +97,8 @@ fn typical_run(lines: &[LogLine]) -> Observation {
     Observation::Seen { description, lines: vec![first, commit] }
 }
 
-/// A leader's process that ended, and the next election of a later term. The winner must have been running all the
-/// time: a restart of the whole cluster is no dead-leader run.
+/// Looks for a leader that stops, followed by an election in a later term. The winner must have kept running in
+/// between, so a restart of the whole cluster does not count.
 fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election(&lines[*i])).collect();
     let next_election = |process: &ProcessSpan| {
@@ -106,8 +107,8 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
         later.iter().copied().find(|i| lines[*i].event.term > term)
     };
     let ended_as_leader = |process: &&ProcessSpan| lines[process.last].event.role == Role::Leader;
-    // That a leader's log ends does not show a stop: the run may just end there. So the leader counts as stopped only
-    // if it starts again, or if another election follows.
+    // A leader's output may end merely because the recording ends. The leader therefore counts as stopped only if it
+    // restarts, or if another election follows.
     let stops: Vec<(&ProcessSpan, Option<usize>)> = processes
         .iter()
         .filter(ended_as_leader)
@@ -136,7 +137,7 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     Observation::Seen { description, lines: vec![process.last, election] }
 }
 
-/// The index through which the node has committed entries, if the line shows it.
+/// Returns the node's commit index, if the line shows it.
 fn commit_index(line: &LogLine) -> Option<Index> {
     match &line.event.fact {
         Fact::Commit { span } => Some(span.last.index),
@@ -146,8 +147,9 @@ fn commit_index(line: &LogLine) -> Option<Index> {
     }
 }
 
-/// Has each node committed the same entries? The last line in which a node names its commit index counts.
+/// Checks whether all nodes end with the same commit index.
 fn committed_on_all_nodes(logs: &Logs) -> Observation {
+    // Maps each node to its last logged commit index and the position of that line.
     let mut last_commits: BTreeMap<NodeId, (Index, Option<usize>)> = BTreeMap::new();
     for (position, line) in logs.lines.iter().enumerate() {
         let last = last_commits.entry(line.event.node).or_default();
@@ -177,22 +179,23 @@ fn committed_on_all_nodes(logs: &Logs) -> Observation {
     }
 }
 
-/// What became of a node that started again.
+/// The progress of a node after a restart.
 struct Restart {
     node: NodeId,
+    /// The position of the first line of the new process.
     first: usize,
-    /// Through which index it should have everything: what was committed when it came back.
+    /// The index that the node must catch up to: the highest commit index of any node at the time of the restart.
     target_index: Index,
-    /// The first line that shows that it has everything through `target_index`.
+    /// The position of the first line in which the node's commit index reaches `target_index`.
     caught_up_at: Option<usize>,
-    /// It leads, or took a heartbeat or an entry from a leader.
+    /// See [`ProcessSpan::has_rejoined`].
     has_rejoined: bool,
-    /// It was stopped again too soon to follow a leader and to get everything.
+    /// True if the node was stopped again before it had time to rejoin and catch up.
     stopped_early: bool,
 }
 
 fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
-    // For each line: the highest index that any node has logged as committed up to there.
+    // Element `i` is the highest commit index that any node has logged up to line `i`.
     let max_commit_at: Vec<Index> = lines
         .iter()
         .scan(0, |max_commit, line| {
@@ -208,7 +211,8 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
         let stopped_early = (!has_rejoined || caught_up_at.is_none()) && was_stopped_early(lines, process);
         Restart { node: process.node, first: process.first, target_index, caught_up_at, has_rejoined, stopped_early }
     };
-    // On a running cluster, a story keeps a crashed node isolated, and crashes it once more for its restart.
+    // `client scenario --live` simulates a stopped node by restarting it in isolation, and later crashes it again for
+    // the real restart. The isolated process does not count as a restart.
     let is_isolated = |process: &ProcessSpan| {
         let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
         has_crashed && !process.has_rejoined(lines)
@@ -216,8 +220,9 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
 }
 
-/// Was the process stopped before it had run beside a leader for one election timeout? A node that prints nothing for
-/// longer than that at the end of the run counts as stopped.
+/// Returns whether the process was stopped before another node had been the leader for one election timeout of its
+/// lifetime. A process also counts as stopped if its last line is more than an election timeout before the end of the
+/// log output.
 fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     let (first, last) = (&lines[process.first].event, &lines[process.last].event);
     let Fact::Start { settings: StartSettings::Known { election_timeout: (_, max_timeout), .. }, .. } = &first.fact
@@ -233,7 +238,7 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     ended && time_with_leader < *max_timeout && !matches!(last.fact, Fact::Error { .. })
 }
 
-/// The nodes whose last process never followed a leader: their story is incomplete.
+/// Returns a message for each restarted node whose last process never rejoined the cluster, although it had time to.
 pub fn never_rejoined(logs: &Logs) -> Vec<String> {
     let restarts = find_restarts(&logs.lines, &process_spans(&logs.lines));
     let last_restarts: BTreeMap<NodeId, Restart> =
@@ -247,7 +252,8 @@ pub fn never_rejoined(logs: &Logs) -> Vec<String> {
         .collect()
 }
 
-/// A node that starts again gets everything that was committed when it came back, from a leader or as one.
+/// Checks whether each restarted node has rejoined, and has committed all entries that were committed before its
+/// restart.
 fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let restarts = find_restarts(lines, processes);
     let node_names = |restarts: &[&Restart]| {
@@ -285,7 +291,7 @@ fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
     }
 }
 
-/// A round of votes that no candidate won, and the election that ended it.
+/// Looks for a term with two candidates and no winner, followed by a successful election.
 fn split_vote(lines: &[LogLine]) -> Observation {
     let won_terms: BTreeSet<Term> = lines.iter().filter(|line| is_election(line)).map(|line| line.event.term).collect();
     let mut first_candidacy: BTreeMap<Term, usize> = BTreeMap::new();
@@ -307,7 +313,7 @@ fn split_vote(lines: &[LogLine]) -> Observation {
     Observation::Seen { description, lines: vec![first, second, election] }
 }
 
-/// A follower's process that ended, and started again while the same leader kept leading.
+/// Looks for a follower that stops and restarts while the leader stays the same.
 fn dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let leader_lines: Vec<usize> = (0..lines.len()).filter(|i| lines[*i].event.role == Role::Leader).collect();
     let stop = processes.iter().find_map(|process| {

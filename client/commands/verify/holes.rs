@@ -2,16 +2,16 @@
 
 use raft_lab::verify::logs::{Hole, Logs};
 
-/// The most holes that are listed one by one.
+/// The maximum number of holes that are listed individually.
 const MAX_HOLES: usize = 5;
 
-/// The nodes without any line, if there are such.
+/// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
 pub fn silent_nodes(logs: &Logs) -> Option<String> {
     let nodes: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
     Some(nodes.join(", ")).filter(|nodes| !nodes.is_empty())
 }
 
-/// The first holes, and how many more there are.
+/// Describes the first [`MAX_HOLES`] holes, followed by the number of remaining holes.
 pub fn summarize(logs: &Logs) -> Vec<String> {
     let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
     let omitted = holes.len().saturating_sub(MAX_HOLES);
@@ -22,7 +22,7 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
     holes
 }
 
-/// What is missing or changed, and where. `None`: a kill has cut off this line, so nothing is missing.
+/// Describes a hole and its location. Returns `None` for a truncated last line, because no complete line is missing.
 pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
     let place = logs.format_place(hole.place());
     Some(match hole {

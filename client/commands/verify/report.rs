@@ -1,4 +1,5 @@
-//! Formats the report of `client verify`, which is meant to fit on one screen.
+//! Formats the report of `client verify`, which is meant to fit on one screen. A *hole* is a place in the log output
+//! where lines are missing or altered.
 
 use std::fmt::Write;
 
@@ -11,7 +12,7 @@ use raft_lab::verify::property::Property;
 use super::checklist::Observation;
 use super::holes;
 
-/// The most lines that are shown for an item of the checklist: one per node of the largest Compose cluster.
+/// The maximum number of log lines quoted per checklist item: one per node of the largest Compose cluster.
 const MAX_EVIDENCE: usize = 5;
 
 struct Report {
@@ -25,13 +26,13 @@ impl Report {
         self.text.push('\n');
     }
 
-    /// A line that begins with a word in a colour.
+    /// Adds a line that starts with a coloured label. `color` is an ANSI code: 31 red, 32 green, 33 yellow, 2 dim.
     fn push_item(&mut self, label: &str, color: &str, text: &str) {
         let painted = if self.colors { format!("\x1b[{color}m{label}\x1b[0m") } else { label.to_string() };
         self.push_line(&format!("{painted}  {text}"));
     }
 
-    /// The lines that contradict each other.
+    /// Quotes the log lines that show the violation.
     fn quote_violation(&mut self, logs: &Logs, violation: &Broken) {
         if let Some(earlier) = violation.earlier {
             self.quote(logs, earlier);
@@ -39,7 +40,7 @@ impl Report {
         self.quote(logs, violation.line);
     }
 
-    /// Adds a line of the logs, indented, with its file and line number.
+    /// Quotes the log line at `position`, indented and prefixed with its file name and line number.
     fn quote(&mut self, logs: &Logs, position: usize) {
         if let Some(line) = logs.lines.get(position) {
             self.push_line(&format!("        {}  {}", logs.format_place(line.place), line.event));
@@ -47,7 +48,7 @@ impl Report {
     }
 }
 
-/// The whole report.
+/// Formats the header, the holes, the result for each Raft property, and the checklist.
 pub fn format_report(logs: &Logs, results: &Judgement, checklist: &[(&str, Observation)], colors: bool) -> String {
     let mut report = Report { text: String::new(), colors };
     report.push_line(&format_header(logs));
@@ -78,7 +79,7 @@ pub fn format_report(logs: &Logs, results: &Judgement, checklist: &[(&str, Obser
     report.text
 }
 
-/// Whose logs these are, from when to when.
+/// Formats the first line, which summarises the input: its nodes, time range, starts and elections.
 fn format_header(logs: &Logs) -> String {
     let count = |predicate: fn(&Event) -> bool| logs.lines.iter().filter(|line| predicate(&line.event)).count();
     let starts = count(|event| matches!(event.fact, Fact::Start { .. }));

@@ -1,4 +1,4 @@
-//! Computes the overall verdict: the last line of the report, and the exit code.
+//! Computes the overall verdict of `client verify`: the last line of the report, and the exit code.
 
 use std::collections::BTreeSet;
 
@@ -7,23 +7,23 @@ use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
 
-/// Properties that a whole run must show, and what the verdict says if no line shows them.
+/// The properties that complete log output must exercise, each with the message to print if no line does.
 const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
     (Property::ElectionSafety, "no line shows a leader's election"),
     (Property::StateMachineSafety, "there is no COMMIT line"),
     (Property::Heartbeats, "there is no HEARTBEAT line of a leader"),
 ];
-/// The most missing things that the verdict names.
+/// The maximum number of reasons that an INCOMPLETE verdict lists.
 const MAX_LISTED: usize = 3;
 
-/// The names of the files that hold lines of this run.
+/// Returns the comma-separated names of the files that contain the lines of `logs`.
 pub fn file_names(logs: &Logs) -> String {
     let files: BTreeSet<usize> = logs.lines.iter().map(|line| line.place.file).collect();
     let file_names: Vec<&str> = files.iter().filter_map(|file| logs.files.get(*file)).map(String::as_str).collect();
     file_names.join(", ")
 }
 
-/// The verdict in words, and the exit code.
+/// Returns the verdict's message and the exit code: 0 for PASS, 1 for FAIL, or 3 for INCOMPLETE.
 pub fn verdict(logs: &Logs, results: &Judgement) -> (String, u8) {
     let violated = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
     match violated {
@@ -50,13 +50,13 @@ pub fn verdict(logs: &Logs, results: &Judgement) -> (String, u8) {
     (format!("INCOMPLETE: no violation found, but {}{more}", listed.join("; ")), 3)
 }
 
-/// What limits a result without a violation.
+/// Returns a warning to append to the verdict if any line lacks a valid mark (its trailing line number and checksum).
 pub fn caveat(logs: &Logs) -> &'static str {
     let has_marks = logs.lines.iter().all(|line| line.is_sure);
     if has_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 
-/// The last line, if there are several runs.
+/// Returns the last line of the report if the input contains several clusters. `codes` has one exit code per cluster.
 pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
     let count = |exit_code: u8| codes.iter().filter(|code| **code == exit_code).count();
     let (pass, fail) = (count(0), count(1));
@@ -69,12 +69,12 @@ pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
     format!("{}: {label}: {counts}", file_names.join(", "))
 }
 
-/// What a whole run shows and these logs do not.
+/// Returns the reasons why the log output is incomplete, if any.
 fn missing_evidence(logs: &Logs, results: &Judgement) -> Vec<String> {
     let mut missing = Vec::new();
     missing.extend(holes::silent_nodes(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, reason) in REQUIRED_PROPERTIES {
-        // A node alone has nobody to send a heartbeat to.
+        // A single-node cluster sends no heartbeats.
         let is_required = property != Property::Heartbeats || logs.size() != Some(1);
         if is_required && results.verdicts.get(&property) == Some(&Verdict::NotSeen) {
             missing.push(reason.to_owned());

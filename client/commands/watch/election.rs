@@ -5,19 +5,21 @@ use raft_lab::types::Role;
 
 use crate::net::feed::WatchedLine;
 
-/// The index of the line with which the last election begins, with its rounds that had no winner. If the lines have no
-/// election, this is their end. They must be sorted.
+/// Returns the index of the first line of the last election, including any preceding rounds without a winner. Returns
+/// `lines.len()` if there is no election. The lines must be sorted.
 pub fn last_election(lines: &[WatchedLine]) -> usize {
     let events = || lines.iter().enumerate().filter_map(|(index, line)| Some((index, line.event()?)));
-    // The winner may have been restarted since, and has lost its lines then. A voter shows the election, too.
+    // Find the first vote of the highest term. Any voter will do, because the winner loses its buffered lines if it
+    // restarts.
     let votes = events().filter(|(_, event)| is_vote(event));
     let Some((vote_index, vote)) = votes.max_by_key(|(index, event)| (event.term, std::cmp::Reverse(*index))) else {
         return lines.len();
     };
+    // The election started after the last reset of that voter's election timer.
     let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
     let last_reset = events().rfind(|(i, event)| *i < vote_index && event.node == vote.node && resets_timer(event));
     let (reset_index, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
-    // A slow node may still vote in the previous election. A pre-vote is for the term after that of its line.
+    // Skip late votes from the previous election. A pre-vote is for the term after the one shown in its line.
     let is_for_later_term = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
     let first_event = events().find(|(i, event)| {
         (reset_index..vote_index).contains(i) && is_election_event(event) && is_for_later_term(event)

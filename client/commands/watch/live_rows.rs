@@ -1,4 +1,5 @@
-//! Draws rows on a terminal. Rows whose counts can still grow stay at the bottom and are redrawn in place.
+//! Draws rows on a terminal. A *group* is a row that counts repeated events, such as heartbeats. Groups that can still
+//! grow stay at the bottom and are redrawn in place.
 //!
 //! None of the escape sequences changes a terminal mode, so the terminal stays usable even if the program is killed.
 
@@ -13,9 +14,9 @@ use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::{columns_of, wrap};
 
-/// The width of the time and the space after it, in characters: `12:00:07 `.
+/// The width of the time column, including its trailing space, in characters: `12:00:07 `.
 const TIME_WIDTH: usize = 9;
-/// A row has at least this much text, however narrow the terminal is.
+/// The minimum width of a row's text. It applies even if the terminal is too narrow.
 const MIN_TEXT_WIDTH: usize = 20;
 
 #[derive(Default)]
@@ -24,8 +25,8 @@ pub struct LiveRows {
     colors: bool,
     /// A row that stays below all others.
     footer: Option<String>,
-    /// The widths of the rows that will be rewritten. The cursor is in the line below them: so the prompt after Ctrl-C,
-    /// messages on standard error and what the user types have a line of their own.
+    /// The widths of the rows that the next `render` will redraw. The cursor stays on the line below them, so that
+    /// typed input, messages on standard error and the shell prompt after Ctrl-C get their own line.
     redrawable_widths: Vec<usize>,
 }
 
@@ -34,46 +35,47 @@ impl LiveRows {
         LiveRows { colors, footer, ..LiveRows::default() }
     }
 
-    /// Takes a line for the next [`LiveRows::render`].
+    /// Adds a log line, which the next [`LiveRows::render`] will show.
     pub fn push(&mut self, line: &WatchedLine) {
         self.rows.push(line);
     }
 
-    /// Takes a line that is not shown. A later row may need its strings.
+    /// Processes a log line without showing it. A later row may need the strings of its entries.
     pub fn skip(&mut self, line: &WatchedLine) {
         self.rows.skip(line);
     }
 
-    /// Takes a message of this program.
+    /// Adds a message from the client itself.
     pub fn push_message(&mut self, message: &str) {
         self.rows.push_text(WatchRow::Message(message.to_string()));
     }
 
-    /// Ends the counts, because a message follows on standard error.
+    /// Turns the open groups into final rows. Call this before printing a message to standard error.
     pub fn finish_groups(&mut self) {
         self.rows.finish_groups();
     }
 
-    /// The user has typed a line, so the cursor has moved. The rows above that line stay as they are.
+    /// Call this after the user has typed a line. The cursor has moved, so the rows above are no longer redrawn.
     pub fn handle_typed_line(&mut self) {
         if !std::mem::take(&mut self.redrawable_widths).is_empty() {
             self.rows.discard_groups();
         }
     }
 
-    /// The text that brings the terminal up to date.
+    /// Returns the text and escape sequences that update the terminal.
     pub fn render(&mut self, screen: Screen) -> String {
         let mut finished = String::new();
         self.rows.take_finished().iter().for_each(|row| self.push_row(&mut finished, row, screen.width));
         let (widths, redrawable): (Vec<usize>, Vec<String>) = self.redrawable_rows(screen).into_iter().unzip();
         let old_widths = std::mem::replace(&mut self.redrawable_widths, widths);
-        // In a terminal that is narrower now they may take more lines, so they are not rewritten.
+        // If the terminal has become narrower, the old rows may have wrapped, so they cannot be overwritten.
         if old_widths.is_empty() || !screen.is_rewritable || old_widths.iter().any(|columns| *columns > screen.width) {
             finished + &redrawable.concat()
         } else if finished.is_empty() && old_widths.len() == redrawable.len() {
-            // The cursor returns to its place, after what the user is typing.
+            // Save the cursor, move up, overwrite each row, and restore the cursor, because the user may be typing.
             format!("\x1b7\x1b[{}A\r\x1b[K{}\x1b8", old_widths.len(), redrawable.join("\x1b[K"))
         } else {
+            // Move up, erase to the end of the screen, and print the new rows.
             format!("\x1b[{}A\r\x1b[J{finished}{}", old_widths.len(), redrawable.concat())
         }
     }
@@ -88,15 +90,15 @@ impl LiveRows {
             WatchRow::Heartbeats(heartbeats) => (&heartbeats.event, heartbeats_text(heartbeats)),
             WatchRow::Faults(faults) => (&faults.last, faults_text(faults)),
             WatchRow::Text(text) => return out.push_str(&format!("{text}\n")),
-            // The terminal wraps a message, so that a path or a command in it can be copied.
+            // Let the terminal wrap a message, so that a path or a command in it can be copied.
             WatchRow::Message(text) => return out.push_str(&format!("-- {text}\n")),
         };
-        // A long row goes on in the next lines, after the column of times.
+        // Indent continuation lines past the time column.
         let lines = wrap(&row_text, width.saturating_sub(TIME_WIDTH).max(MIN_TEXT_WIDTH));
         out.push_str(&self.with_time(event, &lines.join(&format!("\n{:TIME_WIDTH$}", ""))));
     }
 
-    /// The rows that will be rewritten, with their widths. Each is cut to one line.
+    /// Returns the width and text of each open group and of the footer. Each is truncated to one line.
     fn redrawable_rows(&self, Screen { width, is_rewritable }: Screen) -> Vec<(usize, String)> {
         if !is_rewritable || width <= TIME_WIDTH {
             return Vec::new();
@@ -122,11 +124,11 @@ impl LiveRows {
     }
 }
 
-/// `node_1, node_3 F t2 APPEND 5@2 "SET 5"`
+/// Formats an event, like `node_1, node_3 F t2 APPEND 5@2 "SET 5"`.
 fn row_text(nodes: &[NodeId], event: &Event) -> String {
     let row_text = format!("{} {}", join_nodes(nodes), event.in_short());
     match event.fact {
-        // A follower gets all its entries from the leader, so the row does not say it.
+        // A follower gets all its entries from the leader, so the row omits the source.
         Fact::Append { source: Source::Leader(leader), .. } => {
             row_text.strip_suffix(&format!(" from leader {leader}")).unwrap_or(&row_text).to_string()
         }
@@ -135,7 +137,7 @@ fn row_text(nodes: &[NodeId], event: &Event) -> String {
     }
 }
 
-/// `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`
+/// Formats a group of heartbeats, like `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`.
 fn heartbeats_text(heartbeats: &Heartbeats) -> String {
     let Heartbeats { event, count, duration, .. } = heartbeats;
     let (row_text, topic) = (event.in_short(), event.fact.topic());
@@ -143,7 +145,7 @@ fn heartbeats_text(heartbeats: &Heartbeats) -> String {
     format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &topic_with_count, 1) } else { row_text })
 }
 
-/// `node_1, node_2, node_3 FAULT 74 lines, last: heal`
+/// Formats a group of injected faults, like `node_1, node_2, node_3 FAULT 74 lines, last: heal`.
 fn faults_text(StoryFaults { nodes, last, count }: &StoryFaults) -> String {
     match fault_of(last) {
         Some(fault) if *count > 1 => {

@@ -54,15 +54,14 @@ Options:
     run: Action::WithCluster(run),
 };
 
-/// The most lines that wait to be printed. If the output is read more slowly, the lines wait in the sockets, and a node
-/// closes the connection of a client that is too slow.
+/// The maximum number of lines waiting to be printed. When the queue is full, further lines stay in the socket buffers,
+/// and a node eventually disconnects a client that is too slow.
 const QUEUE_CAPACITY: usize = 10_000;
-/// While a node is lost, the lines of the others are held back for at most this many pauses: if it comes back, its
-/// START belongs before them.
+/// The maximum number of times that [`receive_until_quiet`] waits for more lines.
 const MAX_HOLD_BACK_ROUNDS: usize = 5;
-/// How long a terminal waits at the start for the earlier lines of a node that is slow or stopped.
+/// How long to wait at startup for the buffered lines of a slow or stopped node. Applies only on a terminal.
 const HISTORY_TIMEOUT: Duration = Duration::from_millis(1500);
-/// A pipe is too slow if printing has taken this long in a row of full batches.
+/// A pipe counts as slow once printing consecutive full batches has taken this long in total.
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -74,7 +73,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         false => feed::watch(options.cluster.members(), false, &sender)?,
     }
     drop(sender);
-    // On a terminal the rows are short, for a person. A program gets each line as it came.
+    // A terminal gets short rows. A pipe or file gets the full log lines.
     let colors = if only_restarted { palette::nodes_use_colors() } else { palette::use_colors() };
     let omits_marks = only_restarted && env::var("MARKS").is_ok_and(|marks| marks == "off");
     let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
@@ -97,7 +96,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 other => other_items.push(other),
             }
         }
-        // On a terminal the START row already says that the node is back.
+        // On a terminal, a START row makes the "is back" notice redundant.
         let shows_start = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
         let notices: String = other_items
             .into_iter()
@@ -119,7 +118,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         match &mut rows {
             Some(rows) => {
                 lines.iter().for_each(|line| rows.push(line));
-                // The last rows of a lost node come before the message.
+                // Print the last rows of a disconnected node before the notice.
                 if !notices.is_empty() {
                     rows.finish_groups();
                 }
@@ -134,7 +133,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The first items of the feed, after the lines that the nodes remember since the last election.
+/// Receives the nodes' buffered lines. Returns those since the start of the last election, followed by any other items
+/// that have arrived meanwhile.
 fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
     let deadline = Instant::now() + HISTORY_TIMEOUT;
     let (mut history, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -158,8 +158,9 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
-/// Takes lines until there is a pause. If a node comes back, the others log that before this program is connected to
-/// it. But its START belongs before their lines.
+/// Receives items until no more arrive for a moment. This delays the output while a node is disconnected. When that
+/// node restarts, its peers log the new connection before this client has reconnected, but its START line must come
+/// first.
 fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
     let mut items = Vec::new();
     for _ in 0..MAX_HOLD_BACK_ROUNDS {
@@ -173,7 +174,7 @@ fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
     items
 }
 
-/// The message on standard error, if a node is lost or back.
+/// Updates `disconnected`, and returns a notice for standard error if a node has disconnected or reconnected.
 fn connection_notice(
     item: FeedItem,
     disconnected: &mut BTreeSet<NodeId>,

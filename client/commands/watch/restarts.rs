@@ -23,7 +23,7 @@ use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RETRY_DELAY, WatchedLine};
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
-/// A node that has restarted itself says so within this many lines.
+/// A node that has restarted itself logs that within this many lines of its start.
 const STARTUP_LINES: u64 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -41,7 +41,7 @@ pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Fai
         let (address, sender) = (address.to_string(), sender.clone());
         start_thread("watch", move || {
             let node = wait_for_restart(node, &address);
-            // If standard output is closed, the caller notices that with the next line.
+            // If standard output is closed, the caller gets the same error when it prints the next line.
             let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
             feed::watch_node(node, &address, true, &sender);
         })?;
@@ -53,7 +53,7 @@ pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Fai
 fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     let mut run_ids = BTreeMap::new();
     loop {
-        // Docker may give the IP address to another node meanwhile, so an unexpected node must answer twice.
+        // Docker may reassign the IP address, so accept a different node ID only if it is returned twice in a row.
         if let Some((mut idle_connection, process)) = connect(address)
             && std::mem::replace(&mut node, process.node) == node
         {
@@ -70,7 +70,8 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     }
 }
 
-/// Opens an idle connection, and identifies the process by the mark of its oldest buffered line.
+/// Opens an idle connection, and identifies the node's process. The run ID is derived from the mark (the trailing line
+/// number and checksum) of its oldest buffered line.
 fn connect(address: &str) -> Option<(Connection, Process)> {
     let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     // A node answers only after it has logged its first lines.

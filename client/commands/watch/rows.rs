@@ -1,7 +1,8 @@
 //! Condenses events into short rows for a terminal. Output to a pipe bypasses this module (see `mod.rs`).
 //!
-//! A message is shown once, for its sender. Identical events from several nodes share a row. Consecutive heartbeats,
-//! and the faults of a story, are collapsed into a row with a count.
+//! A message between two nodes is shown once, for its sender. Identical events from several nodes share a row.
+//! Consecutive heartbeats are collapsed into a *group*, a row with a count. So are the faults injected by a story (a
+//! scripted scenario).
 
 use std::time::Duration;
 
@@ -13,35 +14,35 @@ use super::story_faults::{StoppedTimers, StoryFaults};
 use super::uncommitted::UncommittedEntries;
 use crate::net::feed::WatchedLine;
 
-/// If two nodes log the same within this time, they share a row. It is short, since after a halt a terminal may show
-/// the lines of minutes at once.
+/// Identical events from two nodes share a row only if their timestamps are this close. The limit matters after a
+/// stall, when a single batch may cover several minutes.
 const MERGE_WINDOW: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub enum WatchRow {
     /// An event, and the nodes that have logged it.
     Event { nodes: Vec<NodeId>, event: Event },
-    /// A TRUNCATE, with the strings that it removes.
+    /// A TRUNCATE event, with the strings of the removed entries.
     Truncate { event: Event, entries: Span, reason: Reason },
-    /// Heartbeats, which share a row.
+    /// A group of heartbeats.
     Heartbeats(Heartbeats),
-    /// The faults of a story, which share a row.
+    /// A group of faults injected by a story.
     Faults(StoryFaults),
-    /// A line that is no event that this program knows.
+    /// A line that cannot be parsed as an event.
     Text(String),
-    /// A message of this program.
+    /// A message from the client itself.
     Message(String),
 }
 
-/// Heartbeats of one leader in one term, without another event between them. The leader and each follower log them, so
-/// only the lines of one node are counted: those of the leader, or those of a follower until the leader logs one.
+/// Consecutive heartbeats of one leader in one term. The leader and every follower log each heartbeat, so only one
+/// node's lines are counted. That node is the leader, or a follower until the leader's first line arrives.
 #[derive(Debug)]
 pub struct Heartbeats {
     leader: NodeId,
     /// The last heartbeat.
     pub event: Event,
     pub count: u64,
-    /// The time from the first to the last.
+    /// The time between the first and the last heartbeat.
     pub duration: Duration,
 }
 
@@ -53,6 +54,7 @@ impl Heartbeats {
     fn add(&mut self, event: &Event) {
         if event.node == self.event.node {
             self.count += 1;
+            // `on_its_day` keeps the difference correct across midnight.
             self.duration += on_its_day(event.at, self.event.at, false).saturating_sub(self.event.at);
             self.event = event.clone();
         } else if event.node == self.leader {
@@ -61,7 +63,7 @@ impl Heartbeats {
     }
 }
 
-/// The rows that are not shown yet, and the counts that go on.
+/// Collects the finished rows that have not been shown yet, and the open groups, whose counts can still grow.
 #[derive(Default)]
 pub struct RowBuilder {
     rows: Vec<WatchRow>,
@@ -91,7 +93,7 @@ impl RowBuilder {
         }
     }
 
-    /// Takes a line without making a row of it.
+    /// Updates the tracked state from a line, without adding a row.
     pub fn skip(&mut self, line: &WatchedLine) {
         line.event().into_iter().for_each(|event| self.observe(event));
     }
@@ -106,33 +108,33 @@ impl RowBuilder {
         self.rows.push(row);
     }
 
-    /// The counts become rows.
+    /// Turns the open groups into finished rows.
     pub fn finish_groups(&mut self) {
         self.rows.extend(self.faults.take().map(WatchRow::Faults));
         self.finish_heartbeats();
     }
 
-    /// The counts begin again, and get no rows.
+    /// Drops the open groups without adding rows for them.
     pub fn discard_groups(&mut self) {
         (self.faults, self.heartbeats) = (None, Vec::new());
     }
 
-    /// Another event follows: the heartbeats before it become a row. A single heartbeat gets none.
+    /// Turns the open heartbeat groups into finished rows. A group with a single heartbeat is dropped.
     fn finish_heartbeats(&mut self) {
         self.rows.extend(self.heartbeats.drain(..).filter(|heartbeats| heartbeats.count > 1).map(WatchRow::Heartbeats));
     }
 
-    /// Takes the rows that will not change any more.
+    /// Removes and returns the finished rows.
     pub fn take_finished(&mut self) -> Vec<WatchRow> {
         std::mem::take(&mut self.rows)
     }
 
-    /// The heartbeats after these rows. More of them may follow.
+    /// Returns the open heartbeat groups.
     pub fn heartbeats(&self) -> &[Heartbeats] {
         &self.heartbeats
     }
 
-    /// The faults of a story that may go on.
+    /// Returns the open group of faults, if any.
     pub fn faults(&self) -> Option<&StoryFaults> {
         self.faults.as_ref()
     }
@@ -153,7 +155,8 @@ impl RowBuilder {
         }
     }
 
-    /// The timers of all voters stand together, before their votes: so these can share a row.
+    /// Inserts a TERM row directly after those of the other voters. Their VOTE events then follow all TERM rows, and
+    /// can be merged into one row.
     fn push_term_change(&mut self, event: &Event) {
         let is_from_other_nodes =
             |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
@@ -177,7 +180,7 @@ impl RowBuilder {
         }
         for row in self.rows.iter_mut().rev() {
             match row {
-                // The lines of a node stay in their order.
+                // Do not merge past an earlier row of the same node, because that would reorder its events.
                 WatchRow::Event { nodes, event: other } if !nodes.contains(&event.node) => {
                     if can_share_row(other, event) {
                         nodes.push(event.node);
@@ -192,8 +195,11 @@ impl RowBuilder {
     }
 }
 
-/// Does another row show this too? A vote is shown at the voter, and a new term with the next event of the node, unless
-/// its line tells of the node's timer. A candidate always votes for itself, and a node that works is connected.
+/// Returns whether the event needs no row, because other rows imply it:
+/// - A candidate always votes for itself, and other votes are shown for the voter.
+/// - A new term is visible in the node's next row. The event is kept only if it reports the node's remaining election
+///   timeout.
+/// - A node's activity shows that it is connected.
 fn is_shown_elsewhere(fact: &Fact) -> bool {
     match fact {
         Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } => true,
@@ -205,7 +211,7 @@ fn is_shown_elsewhere(fact: &Fact) -> bool {
 
 fn can_share_row(first: &Event, other: &Event) -> bool {
     let key = |event: &Event| (event.term, event.role);
-    // Each START names its node.
+    // A START row contains the name of its node, so it cannot be shared.
     let is_mergeable = !matches!(other.fact, Fact::Start { .. });
     is_mergeable && key(first) == key(other) && first.fact == other.fact && within_merge_window(first, other)
 }
@@ -214,8 +220,8 @@ fn within_merge_window(first: &Event, other: &Event) -> bool {
     first.at.abs_diff(other.at) < MERGE_WINDOW
 }
 
-/// Both facts as one, if they are about consecutive entries. Entries from a client keep their own rows, since each has
-/// a new string.
+/// Merges two COMMIT or two APPEND events for consecutive entries. Appends from a client are not merged, because each
+/// introduces a new string.
 fn merge_consecutive(first: &Event, next: &Event) -> Option<Fact> {
     let merged = |first: &Span, next: &Span| {
         let (opening, closing) = (first.opening.clone(), next.closing.clone());
@@ -238,7 +244,7 @@ fn merge_consecutive(first: &Event, next: &Event) -> Option<Fact> {
     }
 }
 
-/// A START without the settings and the name of the disk, which are the same each time.
+/// Removes the settings and the disk ID from a START event, because they are the same at every start.
 fn abbreviate_start(event: &Event) -> Event {
     let mut event = event.clone();
     if let Fact::Start { settings, disk, .. } = &mut event.fact {

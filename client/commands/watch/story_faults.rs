@@ -1,5 +1,5 @@
-//! Collapses the FAULT lines of a story into one row with a count. A story such as `split-vote` uses many faults to
-//! deliver messages one at a time.
+//! Collapses the FAULT lines of a story (a scripted scenario) into one row with a count. A story such as `split-vote`
+//! injects many faults to deliver messages one at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use raft_lab::text::Tokens;
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::{Fault, read_fault};
 
-/// After this time without such a line, the story has ended or waits for its reader.
+/// A group ends after this long without a fault. The story has then finished, or is waiting for the user.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// FAULT lines that share a row. Other events do not end the count, because a story causes them all the time.
+/// A group of FAULT lines that share a row. Other events do not end the group, because they occur throughout a story.
 #[derive(Debug)]
 pub struct StoryFaults {
     pub nodes: BTreeSet<NodeId>,
@@ -21,7 +21,7 @@ pub struct StoryFaults {
     pub count: u64,
 }
 
-/// The nodes whose timers a fault has stopped.
+/// The nodes whose timers are paused by a fault.
 #[derive(Default)]
 pub struct StoppedTimers(BTreeSet<NodeId>);
 
@@ -36,13 +36,15 @@ impl StoppedTimers {
 }
 
 impl StoryFaults {
-    /// A story stops the timers, and then holds messages. `None` for any other event, such as a fault typed by a user.
+    /// Starts a group if the event looks like the start of a story: a fault that holds or releases messages, on a node
+    /// whose timers are paused. Returns `None` for any other event, such as a single fault injected by the user.
     pub fn start(event: &Event, stopped: &StoppedTimers) -> Option<StoryFaults> {
         let is_start = matches!(fault_of(event)?, Fault::Held { .. }) && stopped.0.contains(&event.node);
         is_start.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
     }
 
-    /// Counts the event if it is such a line. A story also cuts links with `loss`, and ends with `heal`.
+    /// Adds the event to the group, and returns true, if it is a kind of fault that stories use. Besides holding
+    /// messages and pausing timers, a story cuts links with `loss`, and ends with `heal`.
     pub fn try_add(&mut self, event: &Event) -> bool {
         let is_story_fault = matches!(
             fault_of(event),
@@ -56,11 +58,12 @@ impl StoryFaults {
     }
 
     pub fn has_ended_before(&self, event: &Event) -> bool {
+        // `on_its_day` keeps the comparison correct across midnight.
         on_its_day(event.at, self.last.at, false) > self.last.at + IDLE_TIMEOUT
     }
 }
 
-/// The fault that a FAULT line announces: `hold 2 3: what this node says …`
+/// Parses the fault from a FAULT event, whose text has the form `hold 2 3: description`.
 pub fn fault_of(event: &Event) -> Option<Fault> {
     let Fact::Fault { text } = &event.fact else { return None };
     read_fault(&mut Tokens::new(text.split(':').next()?)).ok()

@@ -1,10 +1,13 @@
+//! Unit tests for the terminal output of `client watch`: how log lines are condensed into rows and redrawn, and where
+//! the last election starts.
+
 use super::election::last_election;
 use super::live_rows::LiveRows;
 use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::columns_of;
 
-/// The leader of three nodes ends, a string is appended, and it comes back.
+/// Log output of three nodes. The leader crashes, a new leader appends a string, and the old leader restarts.
 const SAMPLE_LOG: &str = r#"
 23:47:21.906 node_2 t1  LEADER    HEARTBEAT  sent to node_1, node_3 #17mtbv
 23:47:21.906 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #12bzmj
@@ -103,22 +106,24 @@ impl LiveRows {
     }
 }
 
-/// What a terminal shows after this was written to it.
+/// Applies `output`, including its escape sequences, to `screen`, which holds the rows of a simulated terminal.
 fn emulate_terminal(screen: &mut Vec<String>, output: &str) {
     let mut rows = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
     if let Some((rows_up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
         let rows_up: usize = rows_up.parse().unwrap();
-        assert!(rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == rows_up, "all are erased: {output:?}");
+        assert!(
+            rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == rows_up,
+            "old rows are not erased: {output:?}"
+        );
         screen.truncate(screen.len() - rows_up);
         rows = rest.trim_start_matches("\x1b[J");
     }
     let rows = rows.replace("\x1b[K", "");
-    assert!(!rows.contains('\x1b'), "no other control code: {output:?}");
-    assert!(rows.is_empty() || rows.ends_with('\n'), "the cursor is on a row of its own: {output:?}");
+    assert!(!rows.contains('\x1b'), "unexpected escape sequence: {output:?}");
+    assert!(rows.is_empty() || rows.ends_with('\n'), "output must end with a newline: {output:?}");
     screen.extend(rows.lines().map(str::to_string));
 }
 
-/// However the lines arrive, the heartbeats that go on are one row.
 #[test]
 fn leader_crash_and_restart_fit_on_one_screen() {
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
@@ -126,7 +131,7 @@ fn leader_crash_and_restart_fit_on_one_screen() {
     assert_eq!(screen.join("\n") + "\n", EXPECTED_ROWS);
     assert!(screen.iter().all(|row| columns_of(row) <= 80));
     let rows_since_election = screen.iter().skip_while(|row| !row.contains("no heartbeat")).count();
-    assert!(rows_since_election < 24, "{rows_since_election} rows, and one for the cursor");
+    assert!(rows_since_election < 24, "{rows_since_election} rows and the cursor do not fit on a 24-row screen");
 
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
     for line in parse_lines(SAMPLE_LOG) {
@@ -152,7 +157,10 @@ fn dumb_terminal_gets_no_control_codes() {
     assert!(!output.contains(['\x1b', '\r']) && !output.contains("node_2, node_3\n"), "{output}");
     live_rows.finish_groups();
     output.push_str(&live_rows.render(dumb_screen));
-    assert!(output.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"), "before a message: {output}");
+    assert!(
+        output.ends_with("HEARTBEAT 2 in 2.0 s, sent to node_2, node_3\n"),
+        "the last heartbeat row is missing: {output}"
+    );
 }
 
 #[test]
@@ -175,7 +183,8 @@ fn possibly_wrapped_rows_are_not_redrawn() {
     assert_eq!(output, expected.join("|") + "|");
 }
 
-/// A leader that is cut off goes on for a while. And where the leader is not heard, a follower's lines count.
+/// The isolated leader node_1 keeps sending heartbeats. The new leader's lines are missing, so the lines of one of its
+/// followers are counted instead.
 #[test]
 fn heartbeats_are_counted_per_leader() {
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
@@ -224,7 +233,7 @@ fn rows_are_merged_only_without_losing_information() {
     assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
 }
 
-/// The rows of these lines, if they arrive one by one.
+/// Renders the lines one at a time, and returns the resulting screen.
 fn render_line_by_line(text: &str) -> Vec<String> {
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
     parse_lines(text).into_iter().for_each(|line| emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80)));
@@ -233,6 +242,7 @@ fn render_line_by_line(text: &str) -> Vec<String> {
 
 #[test]
 fn last_election_starts_at_its_first_timeout() {
+    // Returns the first 39 characters of the election's first line: its time, node, term, role and topic.
     let election_start =
         |text: &str| parse_lines(text).get(last_election(&parse_lines(text))).map(|line| line.text()[..39].to_string());
     let timeout_line = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
@@ -241,15 +251,15 @@ fn last_election_starts_at_its_first_timeout() {
         "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
 23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
     assert_eq!(election_start(&format!("{earlier_election}{SAMPLE_LOG}")).as_deref(), timeout_line);
-    // A slow node answers in the previous election after the next winner has got that leader's last heartbeat.
+    // A slow node votes in the previous election after the next winner has received its last heartbeat.
     let late_vote =
         "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
 23:47:26.000 node_3 t1  FOLLOWER  VOTE       granted to node_2\n23:47:26.965 node_1";
     assert_eq!(election_start(&SAMPLE_LOG.replace("23:47:26.965 node_1", late_vote)).as_deref(), timeout_line);
-    // The winner was restarted, and remembers nothing of it.
+    // The winner has restarted and lost its buffered lines, so only a voter's lines remain.
     let voter_lines: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(election_start(&voter_lines.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
-    // The winner has heard no leader since its start.
+    // The winner has received no heartbeat since it started.
     let start = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
     let restarted = format!("{earlier_election}\n{start}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
     assert_eq!(election_start(&restarted).as_deref(), timeout_line);
@@ -272,6 +282,7 @@ fn term_rows_precede_the_merged_vote_row() {
     assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
 }
 
+/// A story (a scripted scenario) is recognised by a `hold` fault on a node whose timers are paused.
 #[test]
 fn only_story_faults_share_a_row() {
     let log = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft_lab::event::{EntryText, Event, Fact, Span};
 use raft_lab::types::{EntryId, NodeId};
 
-/// The most APPEND lines of a node that are remembered.
+/// The maximum number of APPEND events that are tracked per node.
 const MAX_SPANS: usize = 1000;
 
 /// For each node, the entries that it has appended and not committed, oldest first.
@@ -24,12 +24,12 @@ impl UncommittedEntries {
         }
     }
 
-    /// The entries from `first` to `last` with their strings, if APPEND lines have shown both ends.
+    /// Returns the range from `first` to `last` with the strings of these two entries, if APPEND lines have shown both.
     pub fn span(&self, first: EntryId, last: EntryId) -> Option<Span> {
         Some(Span { first, last, opening: self.text(first)?, closing: self.text(last)?, sum: None })
     }
 
-    /// An id is the same entry at all nodes, so the line of any node will do.
+    /// An entry ID identifies the same entry on every node, so this searches the entries of all nodes.
     fn text(&self, id: EntryId) -> Option<EntryText> {
         self.0.values().flatten().find_map(|span| match id {
             _ if id == span.first => Some(span.opening.clone()),
