@@ -289,6 +289,10 @@ mod tests {
             let expected = format!("Cannot commit: no node can get a majority, because {problem}. HINT.");
             assert_diagnosis(Some(&expected), &[(3, Stopped, text)]);
         }
+    }
+
+    #[test]
+    fn data_loss_is_not_reported_if_election_can_succeed() {
         let electable_cases = [
             "1 follower 4 - 2 5@1 | 2 follower 4 - 1 2@1 node_2:missing-entry",
             "1 follower 4 - 23 1@1 node_1:missing-entry | 2 follower 4 - 13 1@1 node_2:missing-entry | 3 follower 4 - 12",

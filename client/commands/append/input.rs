@@ -160,9 +160,17 @@ mod tests {
         assert_eq!(results.len(), 2);
         let message = "standard input, line 2: expected UTF-8; this line and the following ones were not appended";
         assert_eq!(results[1], Err(message.to_string()));
+    }
+
+    #[test]
+    fn line_length_is_limited() {
         let long = vec![b'x'; MAX_TEXT_BYTES + 1];
         assert!(matches!(&read_plain(&long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
         assert_eq!(read_plain(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
+    }
+
+    #[test]
+    fn bom_and_line_ending_do_not_count_towards_length_limit() {
         for (bytes, fits) in [(MAX_TEXT_BYTES, true), (MAX_TEXT_BYTES + 1, false)] {
             let with_bom = ["\u{feff}".as_bytes(), &vec![b'x'; bytes], b"\r\nnext"].concat();
             let with_bom = read_plain(&with_bom);

@@ -98,20 +98,31 @@ mod tests {
         assert_eq!(bucket_of(Duration::ZERO), bucket_of(Duration::from_micros(1)));
     }
 
-    #[test]
-    fn percentiles_match_sorted_samples() {
+    /// Returns a histogram of the latencies from 1 to 1000 µs, merged from two halves.
+    fn merged_histogram() -> Histogram {
         let (mut even, mut odd) = (Histogram::default(), Histogram::default());
         for micros in 1..=1000 {
             let histogram = if micros % 2 == 0 { &mut even } else { &mut odd };
             histogram.add(Duration::from_micros(micros));
         }
         even.merge(&odd);
-        assert_eq!((even.count(), even.max), (1000, Duration::from_micros(1000)));
+        even
+    }
+
+    #[test]
+    fn percentiles_match_sorted_samples() {
+        let histogram = merged_histogram();
+        assert_eq!((histogram.count(), histogram.max), (1000, Duration::from_micros(1000)));
         for (per_mille, expected) in [(1, 1), (500, 500), (990, 990), (1000, 1000)] {
-            let actual = even.percentile(per_mille).as_micros() as u64;
+            let actual = histogram.percentile(per_mille).as_micros() as u64;
             assert!((expected..=expected + expected / 32).contains(&actual), "{per_mille} of 1000: {actual} µs");
         }
         assert_eq!(Histogram::default().percentile(500), Duration::ZERO);
-        assert!(even.draw().contains(" 0.06 ms "), "{}", even.draw());
+    }
+
+    #[test]
+    fn chart_labels_bars_in_milliseconds() {
+        let chart = merged_histogram().draw();
+        assert!(chart.contains(" 0.06 ms "), "{chart}");
     }
 }

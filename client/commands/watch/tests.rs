@@ -132,7 +132,10 @@ fn leader_crash_and_restart_fit_on_one_screen() {
     assert!(screen.iter().all(|row| columns_of(row) <= 80));
     let rows_since_election = screen.iter().skip_while(|row| !row.contains("no heartbeat")).count();
     assert!(rows_since_election < 24, "{rows_since_election} rows and the cursor do not fit on a 24-row screen");
+}
 
+#[test]
+fn heartbeats_share_one_row_when_lines_arrive_one_by_one() {
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
     for line in parse_lines(SAMPLE_LOG) {
         emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80));
