@@ -27,7 +27,7 @@ struct ProcessSpan {
     last: usize,
     /// True if the log output contains an earlier process of the same node.
     is_restart: bool,
-    /// The first line of the node's next process, if there is one.
+    /// The position of the first line of the node's next process, if there is one.
     next: Option<usize>,
 }
 
@@ -220,9 +220,9 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
 }
 
-/// Returns whether the process was stopped before another node had been the leader for one election timeout of its
-/// lifetime. A process also counts as stopped if its last line is more than an election timeout before the end of the
-/// log output.
+/// Returns whether the process was stopped too early to catch up, that is, less than one election timeout after it
+/// could first have reached a leader. A process also counts as stopped if its last line is more than an election
+/// timeout before the end of the log output.
 fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     let (first, last) = (&lines[process.first].event, &lines[process.last].event);
     let Fact::Start { settings: StartSettings::Known { election_timeout: (_, max_timeout), .. }, .. } = &first.fact

@@ -9,7 +9,7 @@ use crate::net::feed::WatchedLine;
 /// `lines.len()` if there is no election. The lines must be sorted.
 pub fn last_election(lines: &[WatchedLine]) -> usize {
     let events = || lines.iter().enumerate().filter_map(|(index, line)| Some((index, line.event()?)));
-    // Find the first vote of the highest term. Any voter will do, because the winner loses its buffered lines if it
+    // Find the first vote of the highest term. Accept any voter, because the winner loses its buffered lines if it
     // restarts.
     let votes = events().filter(|(_, event)| is_vote(event));
     let Some((vote_index, vote)) = votes.max_by_key(|(index, event)| (event.term, std::cmp::Reverse(*index))) else {

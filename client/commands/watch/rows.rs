@@ -199,7 +199,7 @@ impl RowBuilder {
 /// - A candidate always votes for itself, and other votes are shown for the voter.
 /// - A new term is visible in the node's next row. The event is kept only if it reports the node's remaining election
 ///   timeout.
-/// - A node's activity shows that it is connected.
+/// - A new connection to a peer is implied by that peer's later rows.
 fn is_shown_elsewhere(fact: &Fact) -> bool {
     match fact {
         Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } => true,
