@@ -21,9 +21,9 @@ pub struct Unreachable {
 impl Unreachable {
     pub fn new(failures: impl IntoIterator<Item = (NodeId, Why)>) -> Unreachable {
         let (mut stopped, mut silent) = (Vec::new(), Vec::new());
-        for (node, why) in failures {
-            stopped.extend(why.is_stopped().then_some(node));
-            silent.extend((why == Why::Silent).then_some(node));
+        for (node, kind) in failures {
+            stopped.extend(kind.is_stopped().then_some(node));
+            silent.extend((kind == Why::Silent).then_some(node));
         }
         Unreachable { stopped, silent }
     }
@@ -34,14 +34,14 @@ impl Unreachable {
             Runner::Compose => runner.command("unpause", &self.silent),
             Runner::ClientCluster => "use `kill -CONT`".to_string(),
         };
-        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_are(&self.silent)?))
+        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.silent)?))
     }
 
     /// Returns sentences that say how to bring all these nodes back, if there are any.
     fn hint(&self, runner: Runner) -> Option<String> {
-        let start =
-            nodes_are(&self.stopped).map(|are| format!("If {are} stopped, {}", runner.start_hint(&self.stopped)));
-        join_sentences([start, self.unpause_hint(runner)])
+        let start_hint = nodes_with_verb(&self.stopped)
+            .map(|subject| format!("If {subject} stopped, {}", runner.start_hint(&self.stopped)));
+        join_sentences([start_hint, self.unpause_hint(runner)])
     }
 
     /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with
@@ -64,36 +64,39 @@ pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<
 }
 
 /// `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
-pub fn nodes_are(nodes: &[impl Display]) -> Option<String> {
+pub fn nodes_with_verb(nodes: &[impl Display]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
 }
 
 /// Says which nodes cannot take full part in elections or commits because of their data, if there are any.
 pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
-    let nodes = |has_problem: fn(&NodeStatus) -> bool| {
+    let nodes_where = |has_problem: fn(&NodeStatus) -> bool| {
         statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
     };
     let problems = [
         (untrusted_nodes(statuses), "not trusted"),
-        (nodes(NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
-        (nodes(NodeStatus::has_missing_entry), "missing a committed entry"),
+        (nodes_where(NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
+        (nodes_where(NodeStatus::has_missing_entry), "missing a committed entry"),
     ];
-    let clauses = problems.into_iter().filter_map(|(nodes, problem)| Some(format!("{} {problem}", nodes_are(&nodes)?)));
+    let clauses =
+        problems.into_iter().filter_map(|(nodes, problem)| Some(format!("{} {problem}", nodes_with_verb(&nodes)?)));
     clauses.reduce(|first, second| format!("{first}, and {second}"))
 }
 
 /// The `help:` line for a cluster without a working leader. `statuses` are those of the nodes that have answered.
 pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&NodeStatus]) -> String {
     let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
-    let general = "help: a majority of the nodes must be running and connected";
-    let lacking = majority(size).saturating_sub(size - stopped.len());
-    let start = runner.start_hint(&stopped[..lacking]);
+    let general_help = "help: a majority of the nodes must be running and connected";
+    let missing_count = majority(size).saturating_sub(size - stopped.len());
+    let start_hint = runner.start_hint(&stopped[..missing_count]);
     // Removing faults can help only if a majority answers, and has its data.
-    let damaged = untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
-    let heal = (stopped.len() + unreachable.silent.len() + damaged + majority(size) <= size).then(|| heal_hint(runner));
+    let damaged_count =
+        untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
+    let heal =
+        (stopped.len() + unreachable.silent.len() + damaged_count + majority(size) <= size).then(|| heal_hint(runner));
     let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal]).unwrap_or_default();
-    match (lacking, runner) {
-        _ if options.audience == Audience::Http => format!("{general}; see GET /admin/cluster"),
+    match (missing_count, runner) {
+        _ if options.audience == Audience::Http => format!("{general_help}; see GET /admin/cluster"),
         _ if let Some(problem) = describe_data_loss(statuses) => {
             let details = match statuses.iter().any(|status| status.has_missing_entry()) {
                 true => "\"A missing entry\" in client/docs/data.md".to_string(),
@@ -101,8 +104,8 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
             };
             with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
         }
-        _ if !unreachable.silent.is_empty() => with_hints(general.into(), unreachable.hint(runner)),
-        (0, _) => with_hints(general.into(), None),
+        _ if !unreachable.silent.is_empty() => with_hints(general_help.into(), unreachable.hint(runner)),
+        (0, _) => with_hints(general_help.into(), None),
         (_, Runner::Compose) if stopped.len() == size => {
             "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
         }
@@ -110,7 +113,7 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
             "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
                 .into()
         }
-        _ => format!("help: no majority is reachable. If {} are stopped, {start}", join_with_and(stopped)),
+        _ => format!("help: no majority is reachable. If {} are stopped, {start_hint}", join_with_and(stopped)),
     }
 }
 
@@ -141,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn help_names_enough_nodes_for_a_majority() {
+    fn help_suggests_starting_enough_nodes_for_majority() {
         let help = |size, stopped: &[u64]| {
             let cluster = Cluster::of_size(size).unwrap();
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };

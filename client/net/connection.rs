@@ -76,7 +76,7 @@ impl Connection {
     /// The next line as it came; `None` if the node is silent for this time.
     pub fn receive_line(&mut self, timeout: Duration) -> Result<Option<&str>, NoAnswer> {
         self.lines.stream().set_read_timeout(timeout);
-        let why = match self.lines.read() {
+        let error = match self.lines.read() {
             Ok(Line::Complete(line)) => {
                 self.partial_len = 0;
                 return Ok(Some(line));
@@ -85,7 +85,7 @@ impl Connection {
             Err(LineError::Io(error)) => classify_error(&error),
             Err(error) => format!("invalid answer: {error}").into(),
         };
-        if why.why == Why::Silent { Ok(None) } else { Err(why) }
+        if error.why == Why::Silent { Ok(None) } else { Err(error) }
     }
 
     /// Whether the next answer is there already.
@@ -117,8 +117,8 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
     let mut errors = Vec::new();
     for address in &addresses {
         // A remote address may never answer, so it gets only its share of the time.
-        let shares = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
-        let timeout = deadline.saturating_duration_since(Instant::now()) / shares as u32;
+        let share_count = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
+        let timeout = deadline.saturating_duration_since(Instant::now()) / share_count as u32;
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
             Ok(socket) => return Ok(socket),
             Err(error) => errors.push(classify_error(&error)),

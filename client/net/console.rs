@@ -72,7 +72,7 @@ impl Read for Terminal {
             if !in_background() {
                 match self.0.read(bytes) {
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    read => return read,
+                    result => return result,
                 }
             }
             thread::sleep(POLL_INTERVAL);
@@ -82,13 +82,13 @@ impl Read for Terminal {
 
 fn parse_command(line: &str) -> ConsoleCommand {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let number = |word: &str| word.trim_start_matches("node_").parse().map(NodeId).ok();
+    let parse_node = |word: &str| word.trim_start_matches("node_").parse().map(NodeId).ok();
     let command = match words[..] {
         [] => Some(ConsoleCommand::Empty),
         ["help" | "?"] => Some(ConsoleCommand::Help),
         ["quit" | "exit"] => Some(ConsoleCommand::Quit),
-        ["stop" | "kill", node] => number(node).map(ConsoleCommand::Stop),
-        ["start", node] => number(node).map(ConsoleCommand::Start),
+        ["stop" | "kill", node] => parse_node(node).map(ConsoleCommand::Stop),
+        ["start", node] => parse_node(node).map(ConsoleCommand::Start),
         _ => None,
     };
     command.unwrap_or_else(|| ConsoleCommand::Invalid(format!("{:?}", line.trim_end())))

@@ -6,17 +6,17 @@ use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{NodeId, majority};
 
-use crate::net::advice::{Unreachable, majority_help, nodes_are, status_help};
+use crate::net::advice::{Unreachable, majority_help, nodes_with_verb, status_help};
 use crate::terminal::options::{Audience, Options};
 
 const NOT_FOUND: &str = "not found at any address of the cluster";
 
 /// What the client waits for, and which nodes are unreachable.
 pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
-    let stopped = unreachable(route, cluster).into_iter().filter(|(.., why)| why.is_stopped());
+    let stopped = unreachable_nodes(route, cluster).into_iter().filter(|(.., kind)| kind.is_stopped());
     let stopped: Vec<_> =
         stopped.map(|(node, address, _)| node.map_or(address.into(), |node| node.to_string())).collect();
-    let knows_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
+    let reports_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let reason = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
         (Whom::Anybody, _) if is_not_ready(route) => "no node is ready yet",
@@ -24,25 +24,30 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
         (Whom::Anybody | Whom::One(_), _) => "no answer yet",
         _ if is_leader_busy(route) => "the leader is busy",
         _ if is_unconfirmed(route) => "not confirmed yet",
-        _ if stopped.is_empty() && route.endpoints().all.iter().any(knows_leader) => "no answer yet from the leader",
+        _ if stopped.is_empty() && route.endpoints().all.iter().any(reports_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
-    nodes_are(&stopped).map_or(reason.to_string(), |are| format!("{reason}; {are} unreachable"))
+    nodes_with_verb(&stopped).map_or(reason.to_string(), |subject| format!("{reason}; {subject} unreachable"))
 }
 
 /// Each address that has not answered, with its node and the kind of error. The node is unknown if the user's list is
 /// not in the order of the nodes.
-fn unreachable<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, Why)> {
+fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, Why)> {
     let members = || cluster.members().zip(&route.endpoints().all);
-    let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|found| found == node));
+    let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|actual| actual == node));
     let is_connected = |endpoint: &Endpoint<C>| route.address() == Some(&endpoint.address) && !endpoint.has_failed();
-    let down = members().filter(|(_, endpoint)| endpoint.status().is_none() && !is_connected(endpoint));
-    down.map(|((node, address), endpoint)| (in_order.then_some(node), address, problem(route, endpoint).why)).collect()
+    let unanswered = members().filter(|(_, endpoint)| endpoint.status().is_none() && !is_connected(endpoint));
+    unanswered
+        .map(|((node, address), endpoint)| (in_order.then_some(node), address, endpoint_problem(route, endpoint).why))
+        .collect()
 }
 
 /// The error if the connected node has refused a request, and every other node would do the same.
-pub fn rejection_error<C>(route: &Route<C>, why: &str) -> String {
-    format!("{} {why}", endpoint_label(route.status().map(|status| status.node), route.address().unwrap_or_default()))
+pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
+    format!(
+        "{} {reason}",
+        endpoint_label(route.status().map(|status| status.node), route.address().unwrap_or_default())
+    )
 }
 
 /// The error after the time-out: what has happened at each address, and the fix.
@@ -59,34 +64,35 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         Audience::Terminal => ("--node", "Increase --timeout"),
         Audience::Http => ("only=node", "Try again"),
     };
-    let start = |node| options.runner().start_hint(&[node]);
-    let failures = unreachable(route, &options.cluster);
-    let failures = || failures.iter().filter_map(|(node, _, why)| Some(((*node)?, *why)));
+    let start_hint = |node| options.runner().start_hint(&[node]);
+    let failures = unreachable_nodes(route, &options.cluster);
+    let failures = || failures.iter().filter_map(|(node, _, kind)| Some(((*node)?, *kind)));
     let unreachable = Unreachable::new(failures());
     let statuses: Vec<_> = route.endpoints().all.iter().filter_map(Endpoint::status).collect();
-    let no_majority = || majority_help(options, &unreachable, &statuses);
+    let no_majority_help = || majority_help(options, &unreachable, &statuses);
     let size = options.cluster.size() as usize;
-    let not_ready = || match majority(size) + unreachable.stopped.len() > size {
-        true => no_majority(),
+    let not_ready_help = || match majority(size) + unreachable.stopped.len() > size {
+        true => no_majority_help(),
         false => status_help(options),
     };
-    let unpause =
+    let unpause_hint =
         |node| Unreachable::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
     let (outcome, help) = match route.whom {
-        Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready()),
-        Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready()),
+        Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready_help()),
+        Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready_help()),
         Whom::Leader | Whom::OneAsLeader(_) if is_leader_busy(route) => {
-            ("the leader is busy, and did not accept the request".to_string(), not_ready())
+            ("the leader is busy, and did not accept the request".to_string(), not_ready_help())
         }
-        Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority()),
-        Whom::Leader => ("no leader was found".to_string(), no_majority()),
+        Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority_help()),
+        Whom::Leader => ("no leader was found".to_string(), no_majority_help()),
         Whom::Anybody => {
-            let hint = unpause(NodeId(1)).unwrap_or_else(|| format!("If all are stopped, {}", start(NodeId(1))));
+            let hint =
+                unpause_hint(NodeId(1)).unwrap_or_else(|| format!("If all are stopped, {}", start_hint(NodeId(1))));
             ("no node answered".to_string(), format!("help: one node is enough. {hint}"))
         }
         Whom::One(node) => {
-            let hint = unpause(node).map(|hint| format!(". {hint}")).unwrap_or_default();
-            (format!("{node} did not answer"), format!("help: if it is stopped, {}{hint}", start(node)))
+            let hint = unpause_hint(node).map(|hint| format!(". {hint}")).unwrap_or_default();
+            (format!("{node} did not answer"), format!("help: if it is stopped, {}{hint}", start_hint(node)))
         }
         Whom::OneAsLeader(node) => (
             format!("the request to {node} failed"),
@@ -96,27 +102,31 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         ),
     };
     let problems: Vec<_> =
-        relevant_endpoints(route).into_iter().map(|endpoint| (endpoint, problem(route, endpoint))).collect();
+        relevant_endpoints(route).into_iter().map(|endpoint| (endpoint, endpoint_problem(route, endpoint))).collect();
     let slow_disk_help = route
         .slow_disk()
         .map(|node| format!("help: the disk of {node} is slow. {timeout_hint}, or move its data to a faster disk"));
     let overload_help = problems.iter().find_map(|(_, problem)| problem.why.help());
     let help = overload_help.or(slow_disk_help.as_deref()).unwrap_or(&help);
-    let attempts: String = match problems.is_empty() {
+    let problem_list: String = match problems.is_empty() {
         true => format!("{separator}{NOT_FOUND}"),
         false => problems
             .iter()
-            .map(|(at, why)| format!("{separator}{}: {why}", endpoint_label(at.node, &at.address)))
+            .map(|(endpoint, problem)| {
+                format!("{separator}{}: {problem}", endpoint_label(endpoint.node, &endpoint.address))
+            })
             .collect(),
     };
-    format!("{outcome} within {} s{attempts}{help_separator}{help}", options.timeout.as_secs_f64())
+    format!("{outcome} within {} s{problem_list}{help_separator}{help}", options.timeout.as_secs_f64())
 }
 
 /// Why the only node that may answer did not.
 fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
     match route.endpoints().possible_endpoints(node).first() {
-        Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => problem(route, endpoint).words,
-        Some(endpoint) => problem(route, endpoint).prepend_address(&endpoint.address).words,
+        Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => {
+            endpoint_problem(route, endpoint).words
+        }
+        Some(endpoint) => endpoint_problem(route, endpoint).prepend_address(&endpoint.address).words,
         None => NOT_FOUND.to_string(),
     }
 }
@@ -134,11 +144,11 @@ fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
 }
 
 /// Why this endpoint has not served the request.
-fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
+fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     let is_connected =
         route.address() == Some(&endpoint.address) && !endpoint.has_failed() && !route.is_busy_leader(endpoint);
     let problem = match &endpoint.problem {
-        _ if let Some(why) = endpoint.why_not_ready() => format!("not ready: {why}").into(),
+        _ if let Some(reason) = endpoint.why_not_ready() => format!("not ready: {reason}").into(),
         _ if route.whom == Whom::Anybody && has_conflicting_log(endpoint) => {
             "has a log that conflicts with the leader's; use --node to read it".into()
         }
@@ -149,15 +159,15 @@ fn problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
         }
         _ => NoAnswer::from(Why::Silent),
     };
-    let Some(slow_disk) = route.slow_disk() else { return problem };
+    let Some(slow_node) = route.slow_disk() else { return problem };
     let message = if problem.why == Why::Unconfirmed {
         "is the leader, but has not confirmed the request"
     } else {
         &problem.words
     };
     let message = match endpoint.longest_sync.as_secs_f64() {
-        sync if route.is_slow(endpoint) => format!("{message}; slow disk: a sync took at least {sync:.1} s"),
-        _ if problem.why == Why::Unconfirmed => format!("{message}; it may be waiting for the disk of {slow_disk}"),
+        seconds if route.is_slow(endpoint) => format!("{message}; slow disk: a sync took at least {seconds:.1} s"),
+        _ if problem.why == Why::Unconfirmed => format!("{message}; it may be waiting for the disk of {slow_node}"),
         _ => message.to_string(),
     };
     NoAnswer { words: message, ..problem }
@@ -179,6 +189,6 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
 
 /// Has a leader left the request without an answer?
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
-    let is_unconfirmed = |endpoint: &Endpoint<C>| problem(route, endpoint).why == Why::Unconfirmed;
+    let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == Why::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
 }

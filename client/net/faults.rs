@@ -50,15 +50,15 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
 
 /// The faults for each node, so that it hears only its own part.
 pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
-    let mut partition_faults = Vec::new();
+    let mut faults_by_node = Vec::new();
     for group in groups {
         let mut peers: Vec<NodeId> = groups.iter().filter(|other| *other != group).flatten().copied().collect();
         peers.sort();
         let faults = [Fault::Heal, Fault::Cut { way: Way::Both, peers }];
-        partition_faults.extend(group.iter().map(|node| (*node, faults.to_vec())));
+        faults_by_node.extend(group.iter().map(|node| (*node, faults.to_vec())));
     }
-    partition_faults.sort_by_key(|(node, _)| *node);
-    partition_faults
+    faults_by_node.sort_by_key(|(node, _)| *node);
+    faults_by_node
 }
 
 /// Whether each node has carried out its faults.
@@ -68,17 +68,17 @@ pub type FaultResults = Vec<(NodeId, Result<(), NoAnswer>)>;
 pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
     let threads = faults.iter().cloned().map(|(node, faults)| {
         let options = options.clone();
-        (node, start_thread("fault", move || send(&options, node, faults)))
+        (node, start_thread("fault", move || send_to_node(&options, node, faults)))
     });
-    let panicked = |_| Err("bug: the request thread panicked".into());
+    let panic_error = |_| Err("bug: the request thread panicked".into());
     let join = |thread: Result<JoinHandle<_>, Failure>| {
-        thread.map_err(|why| NoAnswer::from(why.message()))?.join().unwrap_or_else(panicked)
+        thread.map_err(|error| NoAnswer::from(error.message()))?.join().unwrap_or_else(panic_error)
     };
     threads.collect::<Vec<_>>().into_iter().map(|(node, thread)| (node, join(thread))).collect()
 }
 
 /// Sends each fault once the one before it is in force.
-fn send(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
+fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
     let PolledNode { status, connection, .. } = find(options, node)?;
     let mut connection = status.and(connection.ok_or(Why::Closed.into()))?;
     // The node runs, but it takes a fault only after its sync.
@@ -105,25 +105,25 @@ mod tests {
     use crate::terminal::options::Audience;
 
     fn options(size: u64) -> Options {
-        let cluster = Cluster::of_size(size).unwrap_or_else(|why| panic!("{why}"));
+        let cluster = Cluster::of_size(size).unwrap_or_else(|error| panic!("{error}"));
         Options { cluster, timeout: Duration::from_secs(1), audience: Audience::Http }
     }
 
-    fn groups(words: &[&str]) -> Result<String, String> {
+    fn format_groups(words: &[&str]) -> Result<String, String> {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
         match parse_partition(&options(5), &words) {
             Ok(groups) => Ok(groups.iter().map(|group| join_nodes(group)).collect::<Vec<_>>().join(" | ")),
-            Err(Failure::Usage(why)) => Err(why),
+            Err(Failure::Usage(error)) => Err(error),
             Err(other) => Err(format!("{other:?}")),
         }
     }
 
     #[test]
-    fn each_node_is_in_one_group() {
-        assert_eq!(groups(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
-        assert_eq!(groups(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
-        assert_eq!(groups(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
-        for (words, why) in [
+    fn partition_puts_each_node_in_one_group() {
+        assert_eq!(format_groups(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
+        assert_eq!(format_groups(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
+        assert_eq!(format_groups(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
+        for (words, expected) in [
             (&["1,2", "2"][..], "node_2 is given twice"),
             (&["1,1"], "node_1 is given twice"),
             (&["6"], "a number from 1 to 5, got \"6\""),
@@ -131,18 +131,22 @@ mod tests {
             (&[], "at least two groups"),
             (&["1,2,3,4,5"], "at least two groups"),
         ] {
-            assert!(groups(words).is_err_and(|error| error.contains(why)), "{words:?}: {:?}", groups(words));
+            assert!(
+                format_groups(words).is_err_and(|error| error.contains(expected)),
+                "{words:?}: {:?}",
+                format_groups(words)
+            );
         }
     }
 
     #[test]
-    fn group_is_cut_off_from_all_others() {
+    fn partition_cuts_each_group_off_from_all_others() {
         let groups: Vec<Vec<NodeId>> =
-            [&[4, 1][..], &[5, 2], &[3]].map(|p| p.iter().copied().map(NodeId).collect()).into();
-        let words = |faults: &[Fault]| faults.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let partition_faults: Vec<_> =
-            partition_faults(&groups).into_iter().map(|(node, faults)| (node.0, words(&faults))).collect();
-        assert_eq!(partition_faults[0], (1, vec!["heal".to_string(), "cut 2 3 5".to_string()]));
-        assert_eq!((partition_faults[2].0, &*partition_faults[2].1[1], partition_faults.len()), (3, "cut 1 2 4 5", 5));
+            [&[4, 1][..], &[5, 2], &[3]].map(|ids| ids.iter().copied().map(NodeId).collect()).into();
+        let to_strings = |faults: &[Fault]| faults.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let faults_by_node: Vec<_> =
+            partition_faults(&groups).into_iter().map(|(node, faults)| (node.0, to_strings(&faults))).collect();
+        assert_eq!(faults_by_node[0], (1, vec!["heal".to_string(), "cut 2 3 5".to_string()]));
+        assert_eq!((faults_by_node[2].0, &*faults_by_node[2].1[1], faults_by_node.len()), (3, "cut 1 2 4 5", 5));
     }
 }

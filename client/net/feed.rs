@@ -43,24 +43,24 @@ pub enum FeedItem<L = WatchedLine> {
     Exited(NodeId, u32),
 }
 
-/// Starts one thread per node, which sends the node's log lines to `sender`. With `past`, it starts with the older
+/// Starts one thread per node, which sends the node's log lines to `sender`. With `send_backlog`, it starts with the older
 /// lines that the node has buffered. A thread exits when it sends an item after the receiver was dropped. It sends
 /// nothing while its node is unreachable, so it keeps running in that case.
 pub fn watch<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
-    past: bool,
+    send_backlog: bool,
     sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
         let (address, sender) = (address.to_string(), sender.clone());
-        start_thread("watch", move || watch_node(node, &address, past, &sender))?;
+        start_thread("watch", move || watch_node(node, &address, send_backlog, &sender))?;
     }
     Ok(())
 }
 
 /// Like [`watch`], but for one node and in the current thread.
-pub fn watch_node(node: NodeId, address: &str, past: bool, sender: &SyncSender<FeedItem<impl From<String>>>) {
-    Watcher::new(node, address, past, IDLE_TIMEOUT).watch(sender);
+pub fn watch_node(node: NodeId, address: &str, send_backlog: bool, sender: &SyncSender<FeedItem<impl From<String>>>) {
+    Watcher::new(node, address, send_backlog, IDLE_TIMEOUT).watch(sender);
 }
 
 struct Watcher {
@@ -70,7 +70,7 @@ struct Watcher {
     last_responder: NodeId,
     address: String,
     /// Whether to send the lines that it printed before the connection.
-    past: bool,
+    send_backlog: bool,
     /// The last line that it sent, and when.
     last_line: String,
     last_line_at: Instant,
@@ -90,19 +90,19 @@ enum StopReason {
 }
 
 impl From<NoAnswer> for StopReason {
-    fn from(why: NoAnswer) -> StopReason {
-        StopReason::Disconnected(why)
+    fn from(error: NoAnswer) -> StopReason {
+        StopReason::Disconnected(error)
     }
 }
 
 impl Watcher {
-    fn new(node: NodeId, address: &str, past: bool, idle_timeout: Duration) -> Watcher {
+    fn new(node: NodeId, address: &str, send_backlog: bool, idle_timeout: Duration) -> Watcher {
         let (address, last_line_at, connect_time) = (address.to_string(), Instant::now(), Duration::ZERO);
         Watcher {
             node,
             last_responder: node,
             address,
-            past,
+            send_backlog,
             last_line: String::new(),
             last_line_at,
             idle_timeout,
@@ -116,9 +116,9 @@ impl Watcher {
             match self.stream_lines(sender) {
                 // It was silent: the next connection shows whether it is lost.
                 Ok(()) => {}
-                Err(StopReason::Disconnected(why)) => {
+                Err(StopReason::Disconnected(error)) => {
                     if self.is_disconnected.replace(true) != Some(true)
-                        && sender.send(FeedItem::Disconnected(self.node, why)).is_err()
+                        && sender.send(FeedItem::Disconnected(self.node, error)).is_err()
                     {
                         return;
                     }
@@ -131,11 +131,11 @@ impl Watcher {
 
     /// Sends the node's lines until it is silent, or an error stops that.
     fn stream_lines(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) -> Result<(), StopReason> {
-        let started = Instant::now();
+        let started_at = Instant::now();
         let subscription = self.subscribe(next_attempt_timeout(self.connect_time).min(DEFAULT_TIMEOUT));
-        self.connect_time = started.elapsed();
+        self.connect_time = started_at.elapsed();
         let (mut connection, response) = subscription?;
-        let past = match response {
+        let backlog_len = match response {
             // Docker may give the address to another node while the client connects. So this believes a new name only
             // when it comes twice.
             Answer::Watching { node, .. } if ![self.node, self.last_responder].contains(&node) => {
@@ -149,7 +149,7 @@ impl Watcher {
             other => return Err(StopReason::Disconnected(other.to_string().into())),
         };
         let mut lines = Vec::new();
-        for _ in 0..past {
+        for _ in 0..backlog_len {
             lines.push(
                 connection
                     .receive_line(self.idle_timeout.max(connection.request_timeout))?
@@ -157,14 +157,14 @@ impl Watcher {
                     .to_string(),
             );
         }
-        if !self.past {
+        if !self.send_backlog {
             // After a lost connection the last of these older lines shows which lines are new.
             self.last_line = lines.last().cloned().unwrap_or_default();
-            self.past = true;
+            self.send_backlog = true;
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
         // If the connection was lost, but the node went on, the first of these lines were sent already.
-        let already_sent = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |at| at + 1);
+        let already_sent = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
         for line in lines.drain(already_sent..) {
             self.forward_line(line, sender)?;
         }
@@ -184,10 +184,10 @@ impl Watcher {
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
         let (mut past, mut marks) = (true, true);
         loop {
-            let mut connection = Connection::open(&self.address, timeout).map_err(|why| {
+            let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
                 // The node may start only now: then its first lines are new, too.
-                (self.past, self.last_responder) = (true, self.node);
-                why.append_address(&self.address)
+                (self.send_backlog, self.last_responder) = (true, self.node);
+                error.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
                 Answer::Error { code: ErrorCode::BadRequest, .. } if past => (past, marks) = (marks, false),
@@ -202,9 +202,9 @@ impl Watcher {
         sender: &SyncSender<FeedItem<impl From<String>>>,
     ) -> Result<(), StopReason> {
         if text.starts_with("error ")
-            && let Ok(refusal @ Answer::Error { .. }) = Answer::decode(&text)
+            && let Ok(error_reply @ Answer::Error { .. }) = Answer::decode(&text)
         {
-            return Err(StopReason::Disconnected(refusal.to_string().into()));
+            return Err(StopReason::Disconnected(error_reply.to_string().into()));
         }
         self.last_line.clone_from(&text);
         self.last_line_at = Instant::now();
@@ -220,9 +220,9 @@ pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec
         Err(RecvTimeoutError::Timeout) => return Some(Vec::new()),
         Err(RecvTimeoutError::Disconnected) => return None,
     };
-    let (mut batch, started) = (vec![first], Instant::now());
+    let (mut batch, started_at) = (vec![first], Instant::now());
     batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
-    while batch.len() < MAX_BATCH_LEN && started.elapsed() < MAX_BATCH_TIME {
+    while batch.len() < MAX_BATCH_LEN && started_at.elapsed() < MAX_BATCH_TIME {
         let prev_len = batch.len();
         thread::sleep(BATCH_INTERVAL);
         batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
@@ -289,12 +289,12 @@ impl WatchedLine {
     }
 
     /// Appends the line and a line break.
-    pub fn write_to(&self, out: &mut String, colors: bool) {
+    pub fn write_to(&self, output: &mut String, colors: bool) {
         match &self.event {
-            Some(event) if colors => paint::push_line(out, event, &self.text),
+            Some(event) if colors => paint::push_line(output, event, &self.text),
             _ => {
-                out.push_str(&self.text);
-                out.push('\n');
+                output.push_str(&self.text);
+                output.push('\n');
             }
         }
     }
@@ -315,14 +315,14 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
-            let mut open = Vec::new();
-            for (past, lines, end) in [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")] {
+            let mut open_streams = Vec::new();
+            for (past, lines, suffix) in [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")] {
                 let mut stream = listener.accept().unwrap().0;
                 let lines: String = lines.map(heartbeat).collect();
-                let text = format!("ok watching node_2 past={past}\n{lines}{end}");
+                let text = format!("ok watching node_2 past={past}\n{lines}{suffix}");
                 stream.write_all(text.as_bytes()).unwrap();
                 // As with a pulled cable, the connection stays open and silent.
-                open.push(stream);
+                open_streams.push(stream);
             }
             drop(listener);
             thread::sleep(Duration::from_secs(60));
@@ -330,22 +330,25 @@ mod tests {
         let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);
         thread::spawn(move || Watcher::new(NodeId(2), &address, false, idle_timeout).watch(&sender));
-        let next = || match items.recv_timeout(Duration::from_secs(30)).expect("it waits for a silent node") {
+        let next_item = || match items.recv_timeout(Duration::from_secs(30)).expect("it waits for a silent node") {
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
             FeedItem::Connected(node) => format!("{node} is found"),
-            FeedItem::Disconnected(node, why) => format!("{node} is lost: {}", &why[..10]),
+            FeedItem::Disconnected(node, error) => format!("{node} is lost: {}", &error[..10]),
             FeedItem::Backlog(lines) => format!("{} earlier", lines.len()),
             FeedItem::Exited(..) => "ended".to_string(),
         };
-        let (lost, found) = ("node_2 is lost: ", "node_2 is found");
-        assert_eq!(next(), "1 earlier");
-        assert_eq!([next(), next(), next()], [found, "12:00:00.002", "12:00:00.003"]);
-        assert_eq!([next(), next(), next()], [&format!("{lost}error busy"), "12:00:00.004", found]);
-        assert_eq!(next(), format!("{lost}connection"));
+        let (disconnected, connected) = ("node_2 is lost: ", "node_2 is found");
+        assert_eq!(next_item(), "1 earlier");
+        assert_eq!([next_item(), next_item(), next_item()], [connected, "12:00:00.002", "12:00:00.003"]);
+        assert_eq!(
+            [next_item(), next_item(), next_item()],
+            [&format!("{disconnected}error busy"), "12:00:00.004", connected]
+        );
+        assert_eq!(next_item(), format!("{disconnected}connection"));
     }
 
     #[test]
-    fn new_node_id_must_be_reported_twice() {
+    fn node_id_changes_only_if_reported_twice() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
@@ -358,7 +361,7 @@ mod tests {
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
         thread::spawn(move || Watcher::new(NodeId(1), &address, true, IDLE_TIMEOUT).watch(&sender));
-        let mut lines = items.iter().filter_map(|items| match items {
+        let mut lines = items.iter().filter_map(|item| match item {
             FeedItem::Line(_, line) => Some(line.text().to_string()),
             _ => None,
         });
@@ -366,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn late_node_is_shown_from_its_first_line() {
+    fn late_starting_node_is_streamed_from_first_line() {
         let (sender, items) = sync_channel::<FeedItem>(10);
         // Nobody listens at port 1.
         let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", false, IDLE_TIMEOUT);
@@ -374,17 +377,17 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         watcher.address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || watcher.watch(&sender));
-        let next = || items.recv_timeout(Duration::from_secs(30)).expect("it is tried again");
+        let next_item = || items.recv_timeout(Duration::from_secs(30)).expect("it is tried again");
         let mut stream = listener.accept().unwrap().0;
         stream.write_all(b"ok watching node_1 past=1\nits first line\n").unwrap();
-        assert!(matches!(next(), FeedItem::Line(_, line) if line.text() == "its first line"));
-        assert!(matches!(next(), FeedItem::Connected(_)));
+        assert!(matches!(next_item(), FeedItem::Line(_, line) if line.text() == "its first line"));
+        assert!(matches!(next_item(), FeedItem::Connected(_)));
     }
 
     #[test]
     fn unparsed_line_is_escaped() {
-        let mut out = String::new();
-        WatchedLine::parse("\x1b[2Jhello \"x\"").write_to(&mut out, true);
-        assert_eq!(out, "\\u{1b}[2Jhello \"x\"\n");
+        let mut output = String::new();
+        WatchedLine::parse("\x1b[2Jhello \"x\"").write_to(&mut output, true);
+        assert_eq!(output, "\\u{1b}[2Jhello \"x\"\n");
     }
 }

@@ -37,11 +37,11 @@ pub struct ClusterConnection {
     pub options: Options,
     pub route: Route<Connection>,
     /// Time zero of the route.
-    created: Instant,
+    created_at: Instant,
     /// The threads of the probes send their results through this channel.
-    probes: (Sender<ProbeResult>, Receiver<ProbeResult>),
+    probe_channel: (Sender<ProbeResult>, Receiver<ProbeResult>),
     /// What the client has said while it waits for the present request.
-    reported: BTreeSet<String>,
+    printed_messages: BTreeSet<String>,
     /// What it waits for, and since when.
     wait_reason: (String, Duration),
     /// It does not say what it waits for.
@@ -51,16 +51,16 @@ pub struct ClusterConnection {
 }
 
 impl ClusterConnection {
-    pub fn new(options: &Options, whom: Whom) -> ClusterConnection {
-        let route = Route::new(&options.cluster, whom, options.timeout, Duration::ZERO);
-        let (options, created, is_quiet) = (options.clone(), Instant::now(), options.audience != Audience::Terminal);
-        let (reported, wait_reason) = Default::default();
+    pub fn new(options: &Options, target: Whom) -> ClusterConnection {
+        let route = Route::new(&options.cluster, target, options.timeout, Duration::ZERO);
+        let (options, created_at, is_quiet) = (options.clone(), Instant::now(), options.audience != Audience::Terminal);
+        let (printed_messages, wait_reason) = Default::default();
         ClusterConnection {
             options,
             route,
-            created,
-            probes: channel(),
-            reported,
+            created_at,
+            probe_channel: channel(),
+            printed_messages,
             wait_reason,
             is_quiet,
             retries_forever: false,
@@ -68,22 +68,22 @@ impl ClusterConnection {
     }
 
     fn now(&mut self) -> Duration {
-        let now = self.created.elapsed();
+        let now = self.created_at.elapsed();
         self.route.tick(now);
         now
     }
 
     /// Has the connected node answered a moment ago?
     pub fn is_answering(&self) -> bool {
-        self.route.is_answering(self.created.elapsed())
+        self.route.is_answering(self.created_at.elapsed())
     }
 
-    fn disconnect(&mut self, why: NoAnswer) {
+    fn disconnect(&mut self, error: NoAnswer) {
         let now = self.now();
-        self.route.disconnect(now, why);
+        self.route.disconnect(now, error);
     }
 
-    fn probed(&mut self, (probe, result): ProbeResult) {
+    fn on_probe_result(&mut self, (probe, result): ProbeResult) {
         let now = self.now();
         self.route.on_probe_result(now, &probe, result);
     }
@@ -101,16 +101,16 @@ impl ClusterConnection {
         let now = self.now();
         self.route.begin(now);
         // This closes the connections of late probes. An idle client in a pool would keep them.
-        self.probes = channel();
-        self.reported.clear();
+        self.probe_channel = channel();
+        self.printed_messages.clear();
         self.wait_reason.0.clear();
     }
 
     /// Runs the exchange until it has an outcome. An error: the time is up, or every node would refuse it.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         loop {
-            while let Ok(result) = self.probes.1.try_recv() {
-                self.probed(result);
+            while let Ok(result) = self.probe_channel.1.try_recv() {
+                self.on_probe_result(result);
             }
             self.report_waiting(exchange);
             let now = self.now();
@@ -121,7 +121,11 @@ impl ClusterConnection {
                     continue;
                 }
                 Step::Wait(limit) => {
-                    self.probes.1.recv_timeout(limit).into_iter().for_each(|result| self.probed(result));
+                    self.probe_channel
+                        .1
+                        .recv_timeout(limit)
+                        .into_iter()
+                        .for_each(|result| self.on_probe_result(result));
                     continue;
                 }
                 Step::GiveUp if self.retries_forever => {
@@ -130,7 +134,7 @@ impl ClusterConnection {
                 }
                 Step::GiveUp => return Err(Failure::Failed(explain::timeout_error(&self.route, &self.options))),
             };
-            if let Some(outcome) = self.received(received, exchange)? {
+            if let Some(outcome) = self.handle_received(received, exchange)? {
                 return Ok(outcome);
             }
         }
@@ -140,10 +144,10 @@ impl ClusterConnection {
     pub fn try_receive<E: Exchange>(&mut self, exchange: &mut E) -> Result<Option<E::Outcome>, Failure> {
         let Some(connection) = self.route.connection() else { return Ok(None) };
         let received = if connection.has_line() { connection.receive(POLL_INTERVAL).map(Some) } else { Ok(None) };
-        self.received(received, exchange)
+        self.handle_received(received, exchange)
     }
 
-    fn received<E: Exchange>(
+    fn handle_received<E: Exchange>(
         &mut self,
         received: Result<Option<Answer>, NoAnswer>,
         exchange: &mut E,
@@ -152,21 +156,21 @@ impl ClusterConnection {
         match received {
             Ok(Some(answer)) => {
                 let outcome = self.route.received(now, answer, exchange);
-                return outcome.map_err(|why| Failure::Failed(explain::rejection_error(&self.route, &why)));
+                return outcome.map_err(|reason| Failure::Failed(explain::rejection_error(&self.route, &reason)));
             }
             Ok(None) if self.route.connection().is_some_and(Connection::partial_line_grew) => self.route.on_data(now),
             Ok(None) => {}
-            Err(why) => self.disconnect(why),
+            Err(error) => self.disconnect(error),
         }
         Ok(None)
     }
 
     /// Starts a probe in a thread of its own. Nobody waits for that thread if its result comes too late.
     fn start_probe(&mut self, probe: Probe) {
-        let (results, thread_probe) = (self.probes.0.clone(), probe.clone());
-        if start_thread("probe", move || _ = results.send((thread_probe.clone(), run_probe(&thread_probe)))).is_err() {
+        let (sender, thread_probe) = (self.probe_channel.0.clone(), probe.clone());
+        if start_thread("probe", move || _ = sender.send((thread_probe.clone(), run_probe(&thread_probe)))).is_err() {
             let result = run_probe(&probe);
-            self.probed((probe, result));
+            self.on_probe_result((probe, result));
         }
     }
 
@@ -177,21 +181,21 @@ impl ClusterConnection {
         if self.is_quiet || !(REPORT_DELAY - DEBOUNCE..self.options.timeout).contains(&waited) || self.is_answering() {
             return;
         }
-        let waiting = explain::wait_reason(&self.route, &self.options.cluster);
-        if waiting != self.wait_reason.0 {
-            self.wait_reason = (waiting.clone(), now);
+        let reason = explain::wait_reason(&self.route, &self.options.cluster);
+        if reason != self.wait_reason.0 {
+            self.wait_reason = (reason.clone(), now);
         }
         if now < self.wait_reason.1 + DEBOUNCE {
             return;
         }
-        let timeout = self.reported.is_empty().then(|| match self.retries_forever {
+        let timeout_note = self.printed_messages.is_empty().then(|| match self.retries_forever {
             true => " (waiting until Ctrl-C)".to_string(),
             false => format!(" (timeout {} s)", self.options.timeout.as_secs_f64()),
         });
-        if self.reported.insert(waiting.clone()) {
-            report(format_args!("client: {waiting}{}\n", timeout.unwrap_or_default()));
+        if self.printed_messages.insert(reason.clone()) {
+            report(format_args!("client: {reason}{}\n", timeout_note.unwrap_or_default()));
         }
-        if exchange.may_be_committed() && self.reported.insert(MAY_COMMIT_WARNING.to_string()) {
+        if exchange.may_be_committed() && self.printed_messages.insert(MAY_COMMIT_WARNING.to_string()) {
             report(format_args!("client: {MAY_COMMIT_WARNING}\n"));
         }
     }

@@ -37,7 +37,7 @@ pub struct PageReader {
     /// The pages come from a node's own copy, not from the leader.
     pub local: bool,
     /// Standard error has said that it is this node's copy.
-    noted: Option<NodeId>,
+    reported_node: Option<NodeId>,
     /// It reads until Ctrl-C, from whichever node has news.
     is_following: bool,
 }
@@ -61,11 +61,11 @@ impl From<question::Page> for Page {
 }
 
 impl Page {
-    pub fn fetch(connection: &mut Connection, request: &Request, limit: Duration) -> Result<Page, NoAnswer> {
+    pub fn fetch(connection: &mut Connection, request: &Request, timeout: Duration) -> Result<Page, NoAnswer> {
         connection.send([request])?;
         let mut items = Vec::new();
         loop {
-            match connection.receive(limit)? {
+            match connection.receive(timeout)? {
                 item if string(&item).is_some() => items.push(item),
                 end => return Ok(question::Page { items, end }.into()),
             }
@@ -106,20 +106,20 @@ impl Page {
 impl PageReader {
     /// From the leader, or as `--stale` and `--node` say.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
-        let whom = match options.node(arguments)? {
+        let target = match options.node(arguments)? {
             Some(node) => Whom::One(node),
             None if arguments.has("--stale") => Whom::Anybody,
             None => Whom::Leader,
         };
-        Ok(PageReader::with_target(options, whom))
+        Ok(PageReader::with_target(options, target))
     }
 
-    pub fn with_target(options: &Options, whom: Whom) -> PageReader {
-        let (local, is_http) = (whom != Whom::Leader, options.audience == Audience::Http);
-        let mut source = ClusterConnection::new(options, whom);
+    pub fn with_target(options: &Options, target: Whom) -> PageReader {
+        let (local, is_http) = (target != Whom::Leader, options.audience == Audience::Http);
+        let mut source = ClusterConnection::new(options, target);
         // A client of the HTTP service hears at once that the node is down or not ready, and why.
         source.route.retries = !(local && is_http);
-        PageReader { source, local, noted: None, is_following: false }
+        PageReader { source, local, reported_node: None, is_following: false }
     }
 
     /// From now on any page may come from another node. With `retries_forever` there is no timeout.
@@ -145,8 +145,9 @@ impl PageReader {
     /// The node, and whether it knows a leader, or as the leader hears from a majority.
     pub fn leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
         let status = self.request_status()?;
-        let silence = status.heard.filter(|heard| status.leads() && *heard > DEFAULT_ELECTION_TIMEOUT);
-        let is_cut_off = silence.is_some_and(|silence| silence > election_timeout(self.source.route.connection()));
+        let since_contact = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
+        let is_cut_off =
+            since_contact.is_some_and(|since_contact| since_contact > election_timeout(self.source.route.connection()));
         Ok((status.node, status.leader.is_some() && !is_cut_off))
     }
 
@@ -161,8 +162,8 @@ impl PageReader {
 
     /// Reads one page, and asks again until there is an answer or the time is up.
     pub fn next_page(&mut self, request: &Request) -> Result<Page, Failure> {
-        let question = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
-        let page = self.run(&mut question(request.clone()))?;
+        let new_request = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
+        let page = self.run(&mut new_request(request.clone()))?;
         Ok(self.report_source(page))
     }
 
@@ -181,11 +182,15 @@ impl PageReader {
     pub fn report_source(&mut self, page: question::Page) -> Page {
         let should_report = self.local && self.source.options.audience == Audience::Terminal;
         if let Some(status) = self.source.route.status().filter(|_| should_report)
-            && self.noted.is_none_or(|node| node != status.node && !page.items.is_empty())
+            && self.reported_node.is_none_or(|node| node != status.node && !page.items.is_empty())
         {
-            let seen = seen(&page.end, status);
-            report(format_args!("-- {}\n{}", describe_copy(status, seen), describe_lag(status, seen.applied)));
-            self.noted = Some(status.node);
+            let freshness = page_freshness(&page.end, status);
+            report(format_args!(
+                "-- {}\n{}",
+                describe_copy(status, freshness),
+                describe_lag(status, freshness.applied)
+            ));
+            self.reported_node = Some(status.node);
         }
         page.into()
     }
@@ -206,16 +211,16 @@ impl PageReader {
     /// that it had at the first page.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let local = self.local;
-        let get = |from| Request::Get { key: key.clone(), from, local };
-        let mut list = self.next_page(&get(1))?;
+        let request_from = |from| Request::Get { key: key.clone(), from, local };
+        let mut list = self.next_page(&request_from(1))?;
         let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
         while next <= total && list.bytes <= max_bytes {
-            let page = self.next_page(&get(next))?;
+            let page = self.next_page(&request_from(next))?;
             match page.end {
-                Answer::EndOfValues { next: after, total: now, changed: last, .. }
-                    if after > next && (last == changed || (&**key == LOG_KEY && now >= total)) =>
+                Answer::EndOfValues { next: new_next, total: new_total, changed: new_changed, .. }
+                    if new_next > next && (new_changed == changed || (&**key == LOG_KEY && new_total >= total)) =>
                 {
-                    next = after;
+                    next = new_next;
                 }
                 _ => return Ok(None),
             }
@@ -244,8 +249,8 @@ impl PageReader {
 
     fn add_stale_hint(&self, failure: Failure) -> Failure {
         match failure {
-            Failure::Failed(why) if !self.local && self.source.options.audience == Audience::Terminal => {
-                Failure::Failed(format!("{why}. With --stale, one node that is ready is enough"))
+            Failure::Failed(message) if !self.local && self.source.options.audience == Audience::Terminal => {
+                Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
             }
             other => other,
         }
@@ -253,7 +258,7 @@ impl PageReader {
 }
 
 /// How fresh the page is. For a page of the log, a part of that comes from the node's status just before.
-fn seen(end: &Answer, status: &NodeStatus) -> Seen {
+fn page_freshness(end: &Answer, status: &NodeStatus) -> Seen {
     match end {
         Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
         Answer::End { commit, .. } => Seen { applied: *commit, heard: status.heard },
@@ -262,18 +267,18 @@ fn seen(end: &Answer, status: &NodeStatus) -> Seen {
 }
 
 /// `node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now`.
-fn describe_copy(status: &NodeStatus, Seen { applied, heard }: Seen) -> String {
+fn describe_copy(status: &NodeStatus, Seen { applied, heard: since_contact }: Seen) -> String {
     let is_leader = status.role == Role::Leader;
-    let heard = match heard {
-        Some(heard) => {
-            let whom = match status.leader {
+    let contact = match since_contact {
+        Some(elapsed) => {
+            let peer = match status.leader {
                 _ if is_leader => "a majority",
                 Some(_) => "its leader",
                 None => "a leader",
             };
-            match heard.as_millis() {
-                0..50 => format!("heard from {whom} just now"),
-                _ => format!("heard from {whom} {:.1} s ago", heard.as_secs_f64()),
+            match elapsed.as_millis() {
+                0..50 => format!("heard from {peer} just now"),
+                _ => format!("heard from {peer} {:.1} s ago", elapsed.as_secs_f64()),
             }
         }
         None if is_leader => "has not heard from a majority yet".to_string(),
@@ -283,7 +288,7 @@ fn describe_copy(status: &NodeStatus, Seen { applied, heard }: Seen) -> String {
         Some(leader) if !is_leader => format!("{} of {leader}", status.role),
         _ => status.role.to_string(),
     };
-    format!("{}'s local copy ({role}, term {}): applied through {applied}, {heard}", status.node, status.term)
+    format!("{}'s local copy ({role}, term {}): applied through {applied}, {contact}", status.node, status.term)
 }
 
 /// Returns a line about the committed entries after index `applied`, and one about the rest of the node's log. Each is

@@ -16,17 +16,17 @@ use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
 /// The arguments of a node of this cluster. It stores its data in `data`, and ends with the program that starts it.
-pub fn arguments(cluster: &Cluster, node: NodeId, data: &Path, settings: &[String]) -> Vec<String> {
-    let fixed = [
+pub fn arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[String]) -> Vec<String> {
+    let base_arguments = [
         format!("--id={}", node.0),
         format!("--cluster-size={}", cluster.size()),
         format!("--peers={cluster}"),
         format!("--listen={}", cluster.address(node).unwrap_or_default()),
-        format!("--data-dir={}", data.join(node.to_string()).display()),
+        format!("--data-dir={}", data_dir.join(node.to_string()).display()),
         "--color=never".to_string(),
         "--stop-with-stdin".to_string(),
     ];
-    [&fixed, settings].concat()
+    [&base_arguments, settings].concat()
 }
 
 /// Reads these arguments as a node does. `command` stands before an error.

@@ -13,35 +13,36 @@ use crate::terminal::output::Failure;
 /// The logs in these files; `-` is standard input.
 pub fn read(names: &[String]) -> Result<Logs, Failure> {
     let mut reader = LogReader::new();
-    for (number, name) in names.iter().enumerate() {
-        if names[..number].contains(name) {
+    for (index, name) in names.iter().enumerate() {
+        if names[..index].contains(name) {
             return Err(Failure::Usage(format!("{name} is given twice")));
         }
-        let read = if name == "-" {
+        let result = if name == "-" {
             reader.read("(stdin)", io::stdin().lock())
         } else {
-            let read_error = |err| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&err)));
+            let read_error =
+                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&error)));
             if Path::new(name).is_dir() {
                 return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
             }
             reader.read(name, BufReader::new(File::open(name).map_err(read_error)?))
         };
-        read.map_err(to_failure)?;
+        result.map_err(to_failure)?;
     }
     Ok(reader.finish())
 }
 
-fn to_failure(why: Unreadable) -> Failure {
-    Failure::Usage(match why {
+fn to_failure(error: Unreadable) -> Failure {
+    Failure::Usage(match error {
         Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
-        Unreadable::NoLog(name, what) => format!("{name} is {what}"),
+        Unreadable::NoLog(name, file_type) => format!("{name} is {file_type}"),
         Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
     })
 }
 
 /// Why there is nothing to judge, and the fix.
 pub fn no_lines_error(logs: &Logs) -> String {
-    let save = "docker compose logs --no-color > run.log";
+    let save_command = "docker compose logs --no-color > run.log";
     let problem = match (logs.run_on, logs.holes.first()) {
         (Some(place), _) => {
             format!("{} has no newlines, and no marks that show where the lines end", logs.format_place(place))
@@ -51,13 +52,13 @@ pub fn no_lines_error(logs: &Logs) -> String {
         }
         (None, None) => {
             return format!(
-                "{} contains no log lines. Save the log output with `{save}`. Do this before you run `docker compose \
+                "{} contains no log lines. Save the log output with `{save_command}`. Do this before you run `docker compose \
                  down` or restart with new settings: both discard the output",
                 logs.files.join(", ")
             );
         }
     };
-    format!("{problem}; save the log output with `{save}`")
+    format!("{problem}; save the log output with `{save_command}`")
 }
 
 /// `2 runs, the second from run.log:153`; `None`: there is only one run.

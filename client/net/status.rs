@@ -54,7 +54,7 @@ pub struct NodeDetails {
 impl PolledNode {
     pub fn details(&mut self) -> NodeDetails {
         let faults = self.connection.as_mut().and_then(active_faults);
-        NodeDetails { faults, syncing: self.syncing(), busy: self.why_busy(), missing_entry: self.missing_entry() }
+        NodeDetails { faults, syncing: self.syncing(), busy: self.busy_reason(), missing_entry: self.missing_entry() }
     }
 
     /// How long the node's current sync has taken. `None`: it does not answer, or its version is older than this
@@ -65,7 +65,7 @@ impl PolledNode {
 
     /// Returns the reason if the node answers all requests with "busy". A `session` request shows that: it changes
     /// nothing, is not logged, and does not wait for the disk.
-    fn why_busy(&mut self) -> Option<String> {
+    fn busy_reason(&mut self) -> Option<String> {
         let answer = self.request(&Request::Session)?;
         if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
     }
@@ -123,14 +123,14 @@ pub fn find(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
 /// answers, the cause may be the client's own link or name server, and this takes the whole timeout.
 fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     static REPORTED: Once = Once::new();
-    let (mut limit, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
+    let (mut attempt_timeout, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
     loop {
-        let polled = poll_until(&options.cluster, limit, &is_wanted);
-        waited += limit;
+        let polled = poll_until(&options.cluster, attempt_timeout, &is_wanted);
+        waited += attempt_timeout;
         let max_wait = options.timeout / if statuses_of(&polled).next().is_some() { 10 } else { 1 };
-        let is_discoverable = statuses_of(&polled).any(|status| is_wanted(status.node, status));
+        let is_found = statuses_of(&polled).any(|status| is_wanted(status.node, status));
         // Only a round that is longer than the last one can find more.
-        if is_discoverable || waited + limit >= max_wait || polled.iter().all(|entry| entry.finished_in_time) {
+        if is_found || waited + attempt_timeout >= max_wait || polled.iter().all(|entry| entry.finished_in_time) {
             return polled;
         }
         if options.audience == Audience::Terminal {
@@ -138,31 +138,36 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
                 report(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
             });
         }
-        limit = next_attempt_timeout(limit).min(max_wait - waited);
+        attempt_timeout = next_attempt_timeout(attempt_timeout).min(max_wait - waited);
     }
 }
 
 /// Polls all nodes in parallel until `is_wanted` returns true for one. Its arguments are the node's number in the
 /// user's list and the node's status.
-fn poll_until(cluster: &Cluster, limit: Duration, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
+fn poll_until(
+    cluster: &Cluster,
+    timeout: Duration,
+    is_wanted: impl Fn(NodeId, &NodeStatus) -> bool,
+) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
-    let start = Instant::now();
+    let started_at = Instant::now();
     let mut polled = Vec::new();
     for (node, address) in cluster.members() {
         let (sender, address) = (sender.clone(), address.to_string());
         let target = address.clone();
         // Nobody waits for this thread if its answer comes too late.
-        let spawned = start_thread("status", move || _ = sender.send((node, connect(&target, limit))));
-        let why = spawned.map_or_else(|why| format!("not asked: {}", why.message()).into(), |_| Why::Silent.into());
-        polled.push(PolledNode { node, address, status: Err(why), connection: None, finished_in_time: false });
+        let spawned = start_thread("status", move || _ = sender.send((node, connect(&target, timeout))));
+        let error =
+            spawned.map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| Why::Silent.into());
+        polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_in_time: false });
     }
     drop(sender);
     // A little longer than each thread has, so that the reasons can arrive.
-    let deadline = Instant::now() + limit + Duration::from_millis(200);
+    let deadline = Instant::now() + timeout + Duration::from_millis(200);
     while let Ok((node, result)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
         let is_done = result.as_ref().is_ok_and(|(_, status)| is_wanted(node, status));
         if let Some(entry) = polled.iter_mut().find(|entry: &&mut PolledNode| entry.node == node) {
-            entry.finished_in_time = result.is_ok() || start.elapsed() < limit.mul_f32(0.9);
+            entry.finished_in_time = result.is_ok() || started_at.elapsed() < timeout.mul_f32(0.9);
             entry.status = result.map(|(connection, status)| {
                 entry.connection = Some(connection);
                 status
@@ -186,8 +191,8 @@ fn assign_node_ids(polled: &mut [PolledNode]) {
         match status {
             Ok(status) => *node = status.node,
             Err(_) if in_order => {}
-            Err(why) => {
-                *why = why.clone().prepend_address(address);
+            Err(error) => {
+                *error = error.clone().prepend_address(address);
                 *node = unused_ids.next().unwrap_or(*node);
             }
         }
@@ -195,9 +200,9 @@ fn assign_node_ids(polled: &mut [PolledNode]) {
 }
 
 /// Connects to a node and asks for its status, which leaves no trace in its log.
-pub fn connect(address: &str, limit: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
-    let deadline = Instant::now() + limit;
-    let mut connection = Connection::open(address, limit)?;
+pub fn connect(address: &str, timeout: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
+    let deadline = Instant::now() + timeout;
+    let mut connection = Connection::open(address, timeout)?;
     match connection.request(&Request::Status, deadline.saturating_duration_since(Instant::now()))? {
         Answer::Status(status) => Ok((connection, *status)),
         other => Err(NoAnswer::from(&other)),
@@ -242,17 +247,21 @@ pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
 /// (`configured`, if `CLUSTER_SIZE` is set), and each node knows the cluster's size. In a container the names of
 /// stopped nodes do not resolve, so a size is assumed if no node answers; with `wait_for_startup` only after the
 /// timeout. Elsewhere such names mean that Compose does not run, but perhaps `client cluster` does.
-pub fn discover(configured: Option<Cluster>, timeout: Duration, wait_for_startup: bool) -> Result<Cluster, Failure> {
+pub fn discover_cluster(
+    configured: Option<Cluster>,
+    timeout: Duration,
+    wait_for_startup: bool,
+) -> Result<Cluster, Failure> {
     let is_container = container::in_container();
     let of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);
-    let guesses = match &configured {
+    let guessed_cluster = match &configured {
         Some(configured) if is_container => return Ok(configured.clone()),
         Some(configured) => configured.clone(),
         None => of_size(MAX_CLUSTER_SIZE)?,
     };
     let deadline = Instant::now() + timeout;
     loop {
-        let polled = poll_until(&guesses, DISCOVERY_TIMEOUT, |_, _| true);
+        let polled = poll_until(&guessed_cluster, DISCOVERY_TIMEOUT, |_, _| true);
         let is_unresolved = |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == Why::NoSuchName);
         if !is_container && polled.iter().all(is_unresolved) {
             return discover_local(LOCAL_PORT, DISCOVERY_TIMEOUT.max(timeout / 10));
@@ -266,8 +275,9 @@ pub fn discover(configured: Option<Cluster>, timeout: Duration, wait_for_startup
 }
 
 /// The addresses of the nodes of `client cluster`.
-pub fn loopback_cluster(first: u16, size: u64) -> Result<Cluster, Failure> {
-    let addresses: Vec<_> = (u64::from(first)..).take(size as usize).map(|port| format!("127.0.0.1:{port}")).collect();
+pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> {
+    let addresses: Vec<_> =
+        (u64::from(first_port)..).take(size as usize).map(|port| format!("127.0.0.1:{port}")).collect();
     Cluster::parse_in_order(&addresses.join(",")).map_err(Failure::Usage)
 }
 
@@ -277,18 +287,18 @@ pub fn is_discoverable(cluster: &Cluster) -> bool {
         && loopback_cluster(LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
 }
 
-/// The `client cluster` on this machine whose node 1 has the port `first`. The next ports may belong to another
+/// The `client cluster` on this machine whose node 1 has the port `first_port`. The next ports may belong to another
 /// cluster, so a node counts only at its own port.
-fn discover_local(first: u16, limit: Duration) -> Result<Cluster, Failure> {
-    let addresses = loopback_cluster(first, MAX_CLUSTER_SIZE)?;
-    let polled = poll_until(&addresses, limit, |expected, status| status.node == expected);
+fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {
+    let addresses = loopback_cluster(first_port, MAX_CLUSTER_SIZE)?;
+    let polled = poll_until(&addresses, timeout, |expected, status| status.node == expected);
     let is_at_own_port = |entry: &&PolledNode| addresses.address(entry.node) == Some(&entry.address);
     match statuses_of(polled.iter().filter(is_at_own_port)).next() {
-        Some(status) => loopback_cluster(first, status.size),
+        Some(status) => loopback_cluster(first_port, status.size),
         None => Err(Failure::Failed(format!(
             "no cluster found, so nothing was sent
   node_1: name does not resolve
-  127.0.0.1:{first}: no `client cluster` is running
+  127.0.0.1:{first_port}: no `client cluster` is running
 help: with Docker, run `docker compose up`, then `docker exec lab client …`
 help: without Docker, run `client cluster` in another terminal. If it uses other
       ports, set CLUSTER to the value that it prints"
@@ -303,7 +313,7 @@ mod tests {
 
     use super::*;
 
-    const STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
+    const STATUS_REPLY: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
                         leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
                         peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9\n";
 
@@ -318,7 +328,7 @@ mod tests {
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
                 BufReader::new(&stream).read_line(&mut String::new()).unwrap();
-                (&stream).write_all(STATUS.as_bytes()).unwrap();
+                (&stream).write_all(STATUS_REPLY.as_bytes()).unwrap();
             }
         });
         port
@@ -326,12 +336,12 @@ mod tests {
 
     #[test]
     fn local_discovery_requires_node_at_its_own_port() {
-        let found =
-            discover_local(spawn_fake_node_1(), DISCOVERY_TIMEOUT).unwrap_or_else(|why| panic!("{}", why.message()));
-        assert_eq!(found.size(), 3);
+        let cluster = discover_local(spawn_fake_node_1(), DISCOVERY_TIMEOUT)
+            .unwrap_or_else(|error| panic!("{}", error.message()));
+        assert_eq!(cluster.size(), 3);
         // This node 1 listens where a cluster from the port before it would have its node 2. So it belongs to another
         // cluster.
-        let why = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
-        assert!(why.message().contains("`client cluster` in another terminal"), "{}", why.message());
+        let error = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
+        assert!(error.message().contains("`client cluster` in another terminal"), "{}", error.message());
     }
 }

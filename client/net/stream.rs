@@ -63,18 +63,18 @@ impl Write for Stream {
     }
 }
 
-/// Repeats `call` while it would block, until `timeout` has passed. The sleeps grow with the time waited, so a quick
+/// Repeats `operation` while it would block, until `timeout` has passed. The sleeps grow with the time waited, so a quick
 /// reply is noticed quickly. A blocking socket waits by itself, and is called only once.
-fn poll(timeout: Duration, mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
-    let started = Instant::now();
+fn poll(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+    let started_at = Instant::now();
     loop {
-        match call() {
+        match operation() {
             Err(error)
                 if error.kind() == io::ErrorKind::WouldBlock
                     && socket::is_timeout_fatal()
-                    && started.elapsed() < timeout =>
+                    && started_at.elapsed() < timeout =>
             {
-                thread::sleep(MAX_POLL_INTERVAL.min(started.elapsed() / 4));
+                thread::sleep(MAX_POLL_INTERVAL.min(started_at.elapsed() / 4));
             }
             result => return result,
         }

@@ -42,9 +42,9 @@ impl TempDir {
         std::os::windows::process::CommandExt::creation_flags(&mut command, 0x8);
         let mut cleanup_process = command.spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
         let mut line = String::new();
-        let read = cleanup_process.stdout.take().map(|output| BufReader::new(output).read_line(&mut line));
+        let read_result = cleanup_process.stdout.take().map(|output| BufReader::new(output).read_line(&mut line));
         let dir = TempDir { path: PathBuf::from(line.trim_end_matches('\n')), cleanup_process };
-        match read {
+        match read_result {
             Some(Ok(_)) if dir.path.is_dir() => Ok(dir),
             _ => Err(Failure::Failed(format!("cannot create a temporary directory: {}", line.trim_end()))),
         }

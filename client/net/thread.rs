@@ -18,12 +18,12 @@ pub fn start_thread<T: Send + 'static>(
 }
 
 /// The error if the system does not start a thread or a process.
-pub fn spawn_error(what: &str, error: &io::Error) -> Failure {
+pub fn spawn_error(description: &str, error: &io::Error) -> Failure {
     let help = match error.kind() {
         io::ErrorKind::WouldBlock => {
             "; help: raise the limit of processes and threads (docker run --pids-limit, ulimit -u)"
         }
         _ => "",
     };
-    Failure::Failed(format!("cannot start {what}: {error}{help}"))
+    Failure::Failed(format!("cannot start {description}: {error}{help}"))
 }

@@ -26,14 +26,14 @@ impl Default for Throttle {
 
 impl Throttle {
     /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted: each
-    /// [`kind`] keeps the same share of its newest lines, and at least one, so the state of the nodes is current.
+    /// [`line_kind`] keeps the same share of its newest lines, and at least one, so the state of the nodes is current.
     pub fn apply<T>(&mut self, lines: &mut Vec<T>, text: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
         self.refilled_at = now;
         let mut indexes_by_kind: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, line) in lines.iter().enumerate() {
-            if let Some(kind) = kind(text(line)) {
+            if let Some(kind) = line_kind(text(line)) {
                 indexes_by_kind.entry(kind).or_default().push(index);
             }
         }
@@ -51,9 +51,9 @@ impl Throttle {
 
     /// Prints the text, and returns how long that took. A slow reader must get less, so that time earns no tokens.
     pub fn print(&mut self, text: &str) -> Result<Duration, Failure> {
-        let started = Instant::now();
+        let started_at = Instant::now();
         print(text)?;
-        let elapsed = started.elapsed();
+        let elapsed = started_at.elapsed();
         self.refilled_at += elapsed;
         if elapsed > SLOW_PRINT_THRESHOLD {
             self.tokens = 0.0;
@@ -64,7 +64,7 @@ impl Throttle {
 
 /// Returns the node, the topic and the follower of a line about entries, or `None` for other lines. It only splits the
 /// line into words, which is much faster than parsing it.
-fn kind(line: &str) -> Option<[&str; 3]> {
+fn line_kind(line: &str) -> Option<[&str; 3]> {
     // 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
     let mut words = line.split_ascii_whitespace();
     let (node, topic) = (words.nth(1)?, words.nth(2)?);
@@ -96,8 +96,8 @@ mod tests {
     }
 
     #[test]
-    fn skips_only_entry_lines_and_keeps_the_last_of_each_kind() {
-        let first = [
+    fn skips_only_entry_lines_and_keeps_newest_of_each_kind() {
+        let texts = [
             "REPLICATED 1@1 on node_2: 2 of 3",
             "APPEND     2@1 \"x\" from client",
             "APPEND     3@1 \"x\" from client",
@@ -106,7 +106,7 @@ mod tests {
             "ERROR      COMMIT",
             "ERROR      COMMIT",
         ];
-        let all = [first.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
+        let all = [texts.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
         let mut lines = all.clone();
         assert_eq!(Throttle::default().apply(&mut lines, String::as_str), 20_004);
         assert!(lines.starts_with(&all[2..7]) && all.ends_with(&lines[5..]));

@@ -65,25 +65,25 @@ pub struct Writer {
     leader: ClusterConnection,
     changes: Changes,
     /// How many changes are made, with those of the program that this one resumes.
-    committed: u64,
+    committed_count: u64,
     /// Is called when a session begins, with the value for `--resume`. For callers that can read their input again from
     /// the beginning.
     pub on_session: Option<fn(Resume)>,
 }
 
 impl Writer {
-    pub fn new(options: &Options, whom: Whom) -> Writer {
+    pub fn new(options: &Options, target: Whom) -> Writer {
         Writer {
-            leader: ClusterConnection::new(options, whom),
+            leader: ClusterConnection::new(options, target),
             changes: Changes::default(),
-            committed: 0,
+            committed_count: 0,
             on_session: None,
         }
     }
 
     /// For changes that do not depend on each other.
-    pub fn independent(options: &Options, whom: Whom) -> Writer {
-        Writer { changes: Changes::independent(), ..Writer::new(options, whom) }
+    pub fn independent(options: &Options, target: Whom) -> Writer {
+        Writer { changes: Changes::independent(), ..Writer::new(options, target) }
     }
 
     /// Returns a second connection with the same target, for reads.
@@ -93,23 +93,23 @@ impl Writer {
 
     /// Continues the session of an interrupted command. Returns how many changes the caller must skip, and how many
     /// that command has made. The caller pushes those in between again, to get their answers.
-    pub fn resume(&mut self, from: Resume) -> Result<(u64, u64), Failure> {
+    pub fn resume(&mut self, token: Resume) -> Result<(u64, u64), Failure> {
         // This number is far ahead, so the store refuses it, and says which number it expects.
-        let session = Some(Session { client: from.session, seq: MAX_NUMBER });
-        let mut question = Question::new(Change::Append("".into()).request(session), |answer| {
+        let session = Some(Session { client: token.session, seq: MAX_NUMBER });
+        let mut request = Question::new(Change::Append("".into()).request(session), |answer| {
             matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
         });
-        match self.leader.run(&mut question)?.end {
+        match self.leader.run(&mut request)?.end {
             Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => {
-                (self.changes, self.committed) =
-                    Changes::resume_with_replay(Session { client: from.session, seq: expected });
-                self.committed += from.earlier_changes;
-                Ok((self.committed, from.earlier_changes + expected.saturating_sub(1)))
+                (self.changes, self.committed_count) =
+                    Changes::resume_with_replay(Session { client: token.session, seq: expected });
+                self.committed_count += token.earlier_changes;
+                Ok((self.committed_count, token.earlier_changes + expected.saturating_sub(1)))
             }
-            expired => {
-                let text = if let Answer::Error { text, .. } = expired { text } else { expired.to_string() };
+            other => {
+                let text = if let Answer::Error { text, .. } = other { text } else { other.to_string() };
                 Err(Failure::Failed(format!(
-                    "--resume {from}: the session has expired ({text}); nothing was appended\nhelp: find the last \
+                    "--resume {token}: the session has expired ({text}); nothing was appended\nhelp: find the last \
                      appended line with `{}` or `get`, and append the rest",
                     self.leader.options.runner().client_command("log")
                 )))
@@ -123,8 +123,8 @@ impl Writer {
     }
 
     /// Does it ask these nodes, with this time-out?
-    pub fn is_for(&self, options: &Options, whom: Whom) -> bool {
-        self.leader.route.whom == whom && self.leader.options.timeout == options.timeout
+    pub fn is_for(&self, options: &Options, target: Whom) -> bool {
+        self.leader.route.whom == target && self.leader.options.timeout == options.timeout
     }
 
     /// Makes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store has
@@ -176,42 +176,42 @@ impl Writer {
             Outcome::SessionOpened(session) => self
                 .on_session
                 .iter()
-                .for_each(|callback| callback(Resume { session, earlier_changes: self.committed })),
+                .for_each(|callback| callback(Resume { session, earlier_changes: self.committed_count })),
             Outcome::Committed(change) => {
-                self.committed += 1;
+                self.committed_count += 1;
                 committed.push(change);
             }
             Outcome::Full(change, text) => {
-                let why = format!("not done: {}: {text}", preview(&change));
+                let reason = format!("not done: {}: {text}", preview(&change));
                 return Err(Failure::Refused(match self.changes.possibly_appended() {
-                    0 => why,
-                    more => format!("{why}; {more} of the following writes may still be committed"),
+                    0 => reason,
+                    count => format!("{reason}; {count} of the following writes may still be committed"),
                 }));
             }
             Outcome::SessionExpired(change, text) if self.changes.has_lost_writes() => {
                 return Err(self.unconfirmed_error(&format!(
                     "{text}. Its data was restored from a backup, or replaced\nhelp: run `{}` to see what is \
                      missing, and write it again",
-                    check_command(&change, self.leader.options.runner())
+                    verification_command(&change, self.leader.options.runner())
                 )));
             }
             Outcome::SessionExpired(change, _) => {
                 return Err(self.unconfirmed_error(&format!(
                     "it may have been sent before, and the cluster no longer knows the session; help: check with `{}` \
                      whether it was applied before you send it again",
-                    check_command(&change, self.leader.options.runner())
+                    verification_command(&change, self.leader.options.runner())
                 )));
             }
         }
         Ok(())
     }
 
-    /// The error that says which changes are not confirmed, whether they may still be committed, and `why`.
-    fn unconfirmed_error(&self, why: &str) -> Failure {
-        let Some(first) = self.changes.first() else { return Failure::Failed(why.to_string()) };
+    /// The error that says which changes are not confirmed, whether they may still be committed, and `reason`.
+    fn unconfirmed_error(&self, reason: &str) -> Failure {
+        let Some(first) = self.changes.first() else { return Failure::Failed(reason.to_string()) };
         let others = match self.pending() - 1 {
             0 => String::new(),
-            more => format!(" and {more} more"),
+            count => format!(" and {count} more"),
         };
         let accepted = if self.may_be_committed() { self.changes.possibly_appended() } else { 0 };
         let status = match (accepted, self.pending()) {
@@ -221,7 +221,7 @@ impl Writer {
             (accepted, total) => format!("{accepted} of {total} may still be committed"),
         };
         let outcome = if accepted == 0 { "not written" } else { "not confirmed" };
-        Failure::Failed(format!("{outcome}: {}{others} ({status}): {why}", preview(first)))
+        Failure::Failed(format!("{outcome}: {}{others} ({status}): {reason}", preview(first)))
     }
 }
 
@@ -238,7 +238,7 @@ fn preview(change: &Change) -> String {
 }
 
 /// The command that shows whether the change was made.
-fn check_command(change: &Change, runner: Runner) -> String {
+fn verification_command(change: &Change, runner: Runner) -> String {
     match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
             // A key may hold control characters: a terminal must not get them.

@@ -37,9 +37,12 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
     let submitted = parse_commands(text);
     let first_line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
     if count_goals(&submitted) == 0 {
-        let is_level = LEVELS.iter().any(|(_, level)| first_line.starts_with('#') && title(level) == title(first_line));
+        let has_level_title =
+            LEVELS.iter().any(|(_, level)| first_line.starts_with('#') && title(level) == title(first_line));
         return Err(match title(first_line) {
-            level if is_level => format!("the link is incomplete: the goal of the level {} is missing", shorten(level)),
+            level if has_level_title => {
+                format!("the link is incomplete: the goal of the level {} is missing", shorten(level))
+            }
             other if first_line.starts_with('#') => format!("not a level, but the story {}", shorten(other)),
             _ => "not a level: the story has no goal".to_string(),
         });
@@ -49,17 +52,21 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
         common_prefix_len(level, &submitted) == level.len() && count_goals(level) == count_goals(&submitted)
     };
     if let Some((name, _, level)) = levels().find(|(.., level)| is_match(level)) {
-        let fewest = |line: &Line| if let Instruction::Goal(fewest, _) = line.says { fewest } else { None };
-        return Ok((name, level.last().and_then(fewest)));
+        let min_moves = |line: &Line| if let Instruction::Goal(min_moves, _) = line.says { min_moves } else { None };
+        return Ok((name, level.last().and_then(min_moves)));
     }
     let similarity = |(_, title, level): &(_, &str, Vec<Line>)| {
         (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level, &submitted))
     };
     let (name, _, level) = levels().max_by_key(similarity).ok_or("there are no levels")?;
-    let other = &submitted[common_prefix_len(&level, &submitted).min(submitted.len() - 1)];
+    let first_difference = &submitted[common_prefix_len(&level, &submitted).min(submitted.len() - 1)];
     Err(match level.get(common_prefix_len(&level, &submitted)) {
         Some(line) => {
-            format!("not the level {name}: it has {} instead of {}", shorten(&other.words), shorten(&line.words))
+            format!(
+                "not the level {name}: it has {} instead of {}",
+                shorten(&first_difference.words),
+                shorten(&line.words)
+            )
         }
         None => format!("not the level {name}: it has one more goal"),
     })
@@ -94,9 +101,9 @@ mod tests {
     fn original_links_still_match_their_levels() {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
-        for ((name, _), address) in LEVELS.iter().zip(links) {
-            let story = link::resolve(address, &[LEVELS]).unwrap();
-            assert_eq!(find(&story).map(|(level, _)| level), Ok(*name), "{address}");
+        for ((name, _), fragment) in LEVELS.iter().zip(links) {
+            let story = link::resolve(fragment, &[LEVELS]).unwrap();
+            assert_eq!(find(&story).map(|(level, _)| level), Ok(*name), "{fragment}");
             let (first_line, rest) = story.split_once('\n').unwrap();
             let corrected = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
             assert_eq!(find(&corrected).map(|(level, _)| level), Ok(*name));

@@ -47,23 +47,23 @@ pub fn address(story: &str) -> String {
 
 /// The story of a link, which is the text after `#`: an encoded story, or the name of one of the `builtin` stories.
 /// `None`: the link is damaged.
-pub fn resolve(address: &str, builtin: &[&[NamedStory]]) -> Option<String> {
+pub fn resolve(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
     // Some programs encode its characters, and a sentence around the link may add others.
-    let plain = decode_escapes(address.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
-    let plain = plain.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
-    if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == plain) {
+    let cleaned = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
+    let cleaned = cleaned.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
+    if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == cleaned) {
         return Some(text.to_string());
     }
-    let Some(encoded) = plain.strip_prefix(STORY_PREFIX) else { return decode_legacy(address) };
+    let Some(encoded) = cleaned.strip_prefix(STORY_PREFIX) else { return decode_legacy(fragment) };
     let lines =
         encoded.split("..").map(|line| decode_escapes(line.replace("-to-", "->").replace('.', " ").as_bytes(), b'_'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
 /// The story of a link from an earlier version, like `lab+3;timer+1;deliver+1~2`.
-fn decode_legacy(address: &str) -> Option<String> {
+fn decode_legacy(fragment: &str) -> Option<String> {
     let unescape = |line: &str| line.replace('+', " ").replace('~', "->").replace('\'', "\"");
-    let lines = address.split(';').map(|line| decode_escapes(unescape(line).as_bytes(), b'%'));
+    let lines = fragment.split(';').map(|line| decode_escapes(unescape(line).as_bytes(), b'%'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
@@ -87,8 +87,8 @@ pub fn decode_escaped_bytes(mut encoded: &[u8], escape: u8) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn story(address: &str) -> Option<String> {
-        resolve(address, &[])
+    fn decode(fragment: &str) -> Option<String> {
+        resolve(fragment, &[])
     }
 
     /// Terminals, mail programs, wikis and chats cut off a link at other signs, or write them in another way.
@@ -104,13 +104,13 @@ mod tests {
             ("lab 3->", "lab.3_2D_3E"),
         ] {
             assert_eq!(address(text), format!("story.{link}"), "{text}");
-            assert_eq!(story(&address(text)).as_deref(), Some(text));
+            assert_eq!(decode(&address(text)).as_deref(), Some(text));
         }
-        let by_hand = "story.lab.3.pre-vote=off..cut.*-to-3..partition.1.|.2.3..append.1.\"x\"";
+        let handwritten = "story.lab.3.pre-vote=off..cut.*-to-3..partition.1.|.2.3..append.1.\"x\"";
         let text = "lab 3 pre-vote=off\ncut *->3\npartition 1 | 2 3\nappend 1 \"x\"";
-        assert_eq!(story(by_hand).as_deref(), Some(text));
+        assert_eq!(decode(handwritten).as_deref(), Some(text));
         let pasted = "story%2Elab.3..time\u{200b}r.1).";
-        assert_eq!(story(pasted).as_deref(), Some("lab 3\ntimer 1"));
+        assert_eq!(decode(pasted).as_deref(), Some("lab 3\ntimer 1"));
         assert_eq!(address("\r\n\n lab 3 \r\ntimer 1\n"), "story.lab.3..timer.1");
     }
 
@@ -118,7 +118,7 @@ mod tests {
     fn legacy_links_still_decode() {
         let link = "lab+3+pre-vote=off;deliver+1~2;append+1+'it%27s+100%25+(mine)%3B+a%7Eb+%C3%BC%253B'";
         let text = "lab 3 pre-vote=off\ndeliver 1->2\nappend 1 \"it's 100% (mine); a~b ü%3B\"";
-        assert_eq!(story(link).as_deref(), Some(text));
-        assert_eq!(story("lab+3;%E0%A4%A"), None);
+        assert_eq!(decode(link).as_deref(), Some(text));
+        assert_eq!(decode("lab+3;%E0%A4%A"), None);
     }
 }

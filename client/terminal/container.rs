@@ -70,10 +70,10 @@ pub fn explain_error(error: &io::Error) -> String {
 }
 
 /// The same for a command whose files are mounted in another way.
-pub fn explain_error_with(error: &io::Error, mount: &str) -> String {
+pub fn explain_error_with(error: &io::Error, mount_hint: &str) -> String {
     match error.kind() {
         ErrorKind::NotFound if in_container() => {
-            format!("{error}. This is a container, so it sees only mounted files. {mount}")
+            format!("{error}. This is a container, so it sees only mounted files. {mount_hint}")
         }
         ErrorKind::PermissionDenied if in_container() => format!("{error}. {USER_HINT}"),
         _ => error.to_string(),
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn hints_match_the_runner() {
         let hints = |list: &str| {
-            let runner = Runner::of(&Cluster::parse(list).unwrap_or_else(|why| panic!("{why}")));
+            let runner = Runner::of(&Cluster::parse(list).unwrap_or_else(|error| panic!("{error}")));
             (runner.start_hint(&[NodeId(1), NodeId(3)]), runner.client_command("heal"))
         };
         let (start, heal) = hints("node_1:1234,node_2:1234,node_3:1234");

@@ -43,19 +43,19 @@ enum Destination {
     /// A pipe or a device. It is opened with the first text, since that may wait for a reader.
     Device(PathBuf, Option<File>),
     /// A file that did not exist, or was empty.
-    New(New),
+    New(NewFile),
     /// An existing file that will be replaced, and the text so far.
     Replaced(PathBuf, File, String),
 }
 
 /// If nothing is written, a file that did not exist is deleted again.
-struct New {
+struct NewFile {
     path: PathBuf,
     file: File,
     existed: bool,
 }
 
-impl Drop for New {
+impl Drop for NewFile {
     fn drop(&mut self) {
         if !self.existed && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
             let _ = files::remove_file(&self.path);
@@ -77,34 +77,34 @@ impl OutputKind {
     }
 
     fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
-        let OutputKind { flag, name: kind, matches: begins } = self;
-        let refuse = |why: String| {
-            Failure::Usage(format!("{flag}: {name} {why}, so it was not overwritten; choose another name"))
+        let OutputKind { flag, name: kind, matches: is_own_output } = self;
+        let refusal_error = |reason: String| {
+            Failure::Usage(format!("{flag}: {name} {reason}, so it was not overwritten; choose another name"))
         };
         let metadata = fs::metadata(path);
         let mut head = Vec::new();
         match &metadata {
-            Ok(metadata) if metadata.is_dir() => return Err(refuse("is a folder".to_string())),
+            Ok(metadata) if metadata.is_dir() => return Err(refusal_error("is a folder".to_string())),
             Ok(metadata) if !metadata.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
             Ok(_) => {
-                let read = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
-                read.map_err(|error| refuse(format!("exists and cannot be read ({error})")))?;
+                let result = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
+                result.map_err(|error| refusal_error(format!("exists and cannot be read ({error})")))?;
             }
             Err(_) => {}
         }
-        if !head.is_empty() && !begins(&String::from_utf8_lossy(&head)) {
-            return Err(refuse(format!("exists and is not {kind}")));
+        if !head.is_empty() && !is_own_output(&String::from_utf8_lossy(&head)) {
+            return Err(refusal_error(format!("exists and is not {kind}")));
         }
-        let write_error = |error| cannot_write(flag, name, &error);
+        let write_error = |error| write_failure(flag, name, &error);
         // Windows cannot lock a file that is open only for appending.
         let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(write_error)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(refuse("is being written by another process".to_string()));
+            return Err(refusal_error("is being written by another process".to_string()));
         }
         // A link's target is replaced, not the link. `canonicalize` fails on some RAM disks of Windows.
         let path = if path.is_symlink() { fs::canonicalize(path).map_err(write_error)? } else { path.to_owned() };
         Ok(match head.is_empty() {
-            true => Destination::New(New { path, file, existed: metadata.is_ok() }),
+            true => Destination::New(NewFile { path, file, existed: metadata.is_ok() }),
             false => Destination::Replaced(path, file, String::new()),
         })
     }
@@ -113,19 +113,21 @@ impl OutputKind {
 impl OutputWriter {
     /// Adds text. If the file replaces another one, the text is written by `finish`.
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
-        let written = match &mut self.destination {
+        let result = match &mut self.destination {
             Destination::Stdout => return print(chunk),
             Destination::Replaced(_, _, text) => {
                 text.push_str(chunk);
                 Ok(())
             }
-            Destination::New(New { file, .. }) | Destination::Device(_, Some(file)) => file.write_all(chunk.as_bytes()),
+            Destination::New(NewFile { file, .. }) | Destination::Device(_, Some(file)) => {
+                file.write_all(chunk.as_bytes())
+            }
             Destination::Device(path, file) => OpenOptions::new().append(true).open(path).and_then(|opened| {
                 let file = file.insert(opened);
                 file.write_all(chunk.as_bytes())
             }),
         };
-        written.map_err(|error| cannot_write(self.flag, &self.name, &error))
+        result.map_err(|error| write_failure(self.flag, &self.name, &error))
     }
 
     /// Puts a byte order mark before a text that is not plain ASCII. Without it Excel does not read it as UTF-8.
@@ -136,11 +138,11 @@ impl OutputWriter {
                 text.insert(0, BOM);
                 Ok(())
             }
-            Destination::New(New { path, .. }) => fs::read_to_string(&path)
-                .and_then(|text| if text.is_ascii() { Ok(()) } else { replace(path, &format!("{BOM}{text}")) }),
+            Destination::New(NewFile { path, .. }) => fs::read_to_string(&path)
+                .and_then(|text| if text.is_ascii() { Ok(()) } else { replace_file(path, &format!("{BOM}{text}")) }),
             _ => Ok(()),
         };
-        result.map_err(|error| cannot_write(self.flag, &self.name, &error))
+        result.map_err(|error| write_failure(self.flag, &self.name, &error))
     }
 
     /// The text is complete: replaces the old file.
@@ -148,7 +150,7 @@ impl OutputWriter {
         if let Destination::Replaced(path, lock, text) = self.destination {
             // Windows cannot replace an open file.
             drop(lock);
-            replace(&path, &text).map_err(|error| cannot_write(self.flag, &self.name, &error))?;
+            replace_file(&path, &text).map_err(|error| write_failure(self.flag, &self.name, &error))?;
         }
         Ok(())
     }
@@ -158,7 +160,7 @@ impl OutputWriter {
     }
 }
 
-fn cannot_write(flag: &str, name: &str, error: &io::Error) -> Failure {
+fn write_failure(flag: &str, name: &str, error: &io::Error) -> Failure {
     match error.kind() {
         ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => Failure::Failed(format!("{flag}: cannot write {name}: {}", container::explain_error(error))),
@@ -166,16 +168,16 @@ fn cannot_write(flag: &str, name: &str, error: &io::Error) -> Failure {
 }
 
 /// Writes the text into a new file, and then renames that: so no reader sees half of it.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
+fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.tmp", process::id()));
     let temp_path = path.with_file_name(name);
-    let written = File::create_new(&temp_path).and_then(|mut file| {
+    let result = File::create_new(&temp_path).and_then(|mut file| {
         let permissions = fs::metadata(path)?.permissions();
-        let written = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));
-        written.and_then(|()| files::rename(&temp_path, path)).inspect_err(|_| _ = files::remove_file(&temp_path))
+        let result = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));
+        result.and_then(|()| files::rename(&temp_path, path)).inspect_err(|_| _ = files::remove_file(&temp_path))
     });
-    match written {
+    match result {
         // No file can be created in this folder, or the file itself is mounted.
         Err(error)
             if matches!(
@@ -185,6 +187,6 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
         {
             fs::write(path, text)
         }
-        written => written,
+        result => result,
     }
 }

@@ -108,7 +108,7 @@ struct CommandLine<'a> {
     arguments: Arguments,
     help: bool,
     /// `help all`.
-    all: bool,
+    help_all: bool,
     version: bool,
 }
 
@@ -133,9 +133,9 @@ impl Arguments {
         self.flags.get(flag).map(String::as_str)
     }
 
-    /// The value of `flag` as a whole number from `low` to `high`.
-    pub fn number(&self, flag: &str, low: u64, high: u64) -> Result<Option<u64>, Failure> {
-        self.value(flag).map(|text| parse_integer(flag, text, low, high)).transpose()
+    /// The value of `flag` as a whole number from `min` to `max`.
+    pub fn number(&self, flag: &str, min: u64, max: u64) -> Result<Option<u64>, Failure> {
+        self.value(flag).map(|text| parse_integer(flag, text, min, max)).transpose()
     }
 
     /// The value of `flag` as seconds, like `2` or `0.5`, up to [`MAX_TIMEOUT`].
@@ -168,9 +168,9 @@ pub fn is_python(file: &Path) -> bool {
     name.ends_with(".py") || name.ends_with(".py.txt")
 }
 
-/// Parses `text` as an integer from `low` to `high`. `name` identifies the value in the error message.
-pub fn parse_integer(name: &str, text: &str, low: u64, high: u64) -> Result<u64, Failure> {
-    settings::whole_number(text, low..=high, "a number").map_err(|why| Failure::Usage(format!("{name}: {why}")))
+/// Parses `text` as an integer from `min` to `max`. `name` identifies the value in the error message.
+pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, Failure> {
+    settings::whole_number(text, min..=max, "a number").map_err(|error| Failure::Usage(format!("{name}: {error}")))
 }
 
 impl Options {
@@ -190,7 +190,7 @@ impl Options {
 type Discover = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
 
 /// Reads the program's arguments and environment.
-pub fn read<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
+pub fn parse_invocation<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
     let args = env::args_os().skip(1).map(|argument| {
         let not_utf8 = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
         argument.into_string().map_err(not_utf8)
@@ -206,17 +206,17 @@ fn interpret(
     env_var: impl Fn(&str) -> Result<String, VarError>,
     discover: Discover,
 ) -> Result<Invocation<'_>, Failure> {
-    let CommandLine { command, arguments, help, all, version } = line;
+    let CommandLine { command, arguments, help, help_all, version } = line;
     let command = match command {
         _ if version => return Ok(Invocation::Print(HelpPage::Version)),
-        _ if all => return Ok(Invocation::Print(HelpPage::AllCommands)),
+        _ if help_all => return Ok(Invocation::Print(HelpPage::AllCommands)),
         Some(command) if help => return Ok(Invocation::Print(HelpPage::Command(command))),
         Some(command) => command,
         None if help => return Ok(Invocation::Print(HelpPage::Overview)),
         None => return Err(Failure::Usage("missing command".to_string())),
     };
     if let Some(other) = arguments.flags.keys().find(|name| !flags(&[command]).any(|(flag, _)| flag == **name)) {
-        return Err(Failure::Usage(unknown_flag(Some(command), other)));
+        return Err(Failure::Usage(unknown_flag_message(Some(command), other)));
     }
     let action = if let Action::Dynamic(choose) = command.run { choose(&arguments) } else { command.run };
     let (Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run)) = action else {
@@ -224,7 +224,7 @@ fn interpret(
     };
     let timeout = arguments.seconds("--timeout", false)?.unwrap_or(DEFAULT_TIMEOUT);
     let cluster = match (arguments.value("--cluster"), action) {
-        (Some(list), _) => Cluster::parse(list).map_err(|why| Failure::Usage(format!("--cluster: {why}")))?,
+        (Some(list), _) => Cluster::parse(list).map_err(|error| Failure::Usage(format!("--cluster: {error}")))?,
         (None, Action::Standalone(_)) => Cluster::of_size(DEFAULT_SIZE).map_err(Failure::Usage)?,
         (None, _) => match cluster_from_env("CLUSTER", Cluster::parse, &env_var)? {
             Some(cluster) => cluster,
@@ -254,9 +254,9 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
         } else if argument.starts_with("--") {
             // An option that stands before the command may belong to any command.
             let known = line.command.as_ref().map_or(commands, slice::from_ref);
-            let unknown = |flag: &str| unknown_flag(line.command, flag);
-            let read = flags::read(flags(known), &argument, || rest.next(), unknown);
-            let (flag, value) = read.map_err(Failure::Usage)?;
+            let unknown_flag_error = |flag: &str| unknown_flag_message(line.command, flag);
+            let result = flags::read(flags(known), &argument, || rest.next(), unknown_flag_error);
+            let (flag, value) = result.map_err(Failure::Usage)?;
             if line.arguments.flags.insert(flag, value).is_some() {
                 return Err(Failure::Usage(format!("{flag} is given twice")));
             }
@@ -265,16 +265,16 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
         } else if argument == "help" {
             line.help = true;
         } else if line.help && argument == "all" {
-            line.all = true;
+            line.help_all = true;
         } else {
-            line.command = Some(find(commands, &argument, rest.as_slice().first())?);
+            line.command = Some(find_command(commands, &argument, rest.as_slice().first())?);
         }
     }
     Ok(())
 }
 
 /// The command with this name, here or in another lab. `next` is the word after it.
-fn find<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Result<&'a Command, Failure> {
+fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Result<&'a Command, Failure> {
     let name = ALIASES.iter().find(|(known, _)| *known == word).map_or(word, |(_, name)| name);
     commands.iter().find(|command| command.name() == name).copied().ok_or_else(|| {
         let hint = match LIFECYCLE_VERBS.iter().find(|(known, _)| *known == word) {
@@ -298,30 +298,31 @@ fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
     GLOBAL_FLAGS.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
 }
 
-fn unknown_flag(command: Option<&Command>, flag: &str) -> String {
-    let place = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
+fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
+    let position = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
     let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
     // Somebody who types `--port` may mean a flag that takes a PORT.
     let value_name = flag.trim_start_matches('-').to_uppercase();
-    let similar: Vec<_> = known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
-    let hint = match similar.is_empty() {
+    let similar_flags: Vec<_> =
+        known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
+    let hint = match similar_flags.is_empty() {
         true => suggest(flag, known().map(|(name, _)| name), ""),
-        false => format!("did you mean {}?", similar.join(" or ")),
+        false => format!("did you mean {}?", similar_flags.join(" or ")),
     };
     let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
-    let text = if takes_text { format!(". To pass the text {flag:?}, write `-- {flag}`") } else { String::new() };
-    format!("unknown option {flag:?} {place}; {hint}{text}")
+    let text_hint = if takes_text { format!(". To pass the text {flag:?}, write `-- {flag}`") } else { String::new() };
+    format!("unknown option {flag:?} {position}; {hint}{text_hint}")
 }
 
 /// The cluster that a variable of the environment names. An empty variable counts as not set.
 fn cluster_from_env(
     name: &str,
-    read: fn(&str) -> Result<Cluster, String>,
+    parse_cluster: fn(&str) -> Result<Cluster, String>,
     env_var: impl Fn(&str) -> Result<String, VarError>,
 ) -> Result<Option<Cluster>, Failure> {
-    let usage_error = |why: String| Failure::Usage(format!("{name}: {why}"));
+    let usage_error = |error: String| Failure::Usage(format!("{name}: {error}"));
     match env_var(name) {
-        Ok(text) if !text.is_empty() => read(&text).map(Some).map_err(usage_error),
+        Ok(text) if !text.is_empty() => parse_cluster(&text).map(Some).map_err(usage_error),
         Err(VarError::NotUnicode(text)) => Err(usage_error(format!("expected UTF-8, got {text:?}"))),
         _ => Ok(None),
     }
@@ -340,7 +341,7 @@ pub fn suggest<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &st
 mod tests {
     use super::*;
 
-    const TEST: Command = Command {
+    const TEST_COMMAND: Command = Command {
         usage: "say WORD",
         summary: "says it",
         help: "Says it.\n",
@@ -348,21 +349,23 @@ mod tests {
         run: Action::WithCluster(|_, _| Ok(())),
     };
 
-    fn parse_args(given: &[&str]) -> Result<(Options, Arguments), String> {
-        let given = given.iter().map(ToString::to_string).collect();
+    fn parse_args(args: &[&str]) -> Result<(Options, Arguments), String> {
+        let args = args.iter().map(ToString::to_string).collect();
         let env_var = |name: &str| match name {
             "CLUSTER_SIZE" => Ok("5".to_string()),
             _ => Err(VarError::NotPresent),
         };
         let mut line = CommandLine::default();
-        let parsed = parse(&mut line, &[&TEST], given);
-        match parsed.and_then(|()| interpret(line, env_var, |named, _, _| Ok(named.expect("CLUSTER_SIZE says it")))) {
+        let parsed = parse(&mut line, &[&TEST_COMMAND], args);
+        match parsed
+            .and_then(|()| interpret(line, env_var, |configured, _, _| Ok(configured.expect("CLUSTER_SIZE says it"))))
+        {
             Ok(Invocation::Run { options, arguments, .. }) => Ok((options, arguments)),
             Ok(Invocation::Print(HelpPage::Version)) => Err("version".to_string()),
             Ok(Invocation::Print(HelpPage::Overview)) => Err("overview".to_string()),
             Ok(Invocation::Print(HelpPage::AllCommands)) => Err("all commands".to_string()),
             Ok(Invocation::Print(HelpPage::Command(command))) => Err(command.help.to_string()),
-            Err(Failure::Usage(why)) => Err(why),
+            Err(Failure::Usage(error)) => Err(error),
             Err(other) => Err(format!("{other:?}")),
         }
     }
@@ -383,7 +386,7 @@ mod tests {
 
     #[test]
     fn usage_errors_name_actual_and_expected_input() {
-        for (given, why) in [
+        for (args, expected) in [
             (&["shout"][..], "unknown command \"shout\""),
             (&["sya"], "unknown command \"sya\"; did you mean say?"),
             (&["all"], "unknown command \"all\""),
@@ -405,34 +408,34 @@ mod tests {
             ),
             (&["say", "--cluster", "x"], "--cluster: expected host:port, got \"x\""),
         ] {
-            assert_eq!(parse_args(given).err().as_deref(), Some(why));
+            assert_eq!(parse_args(args).err().as_deref(), Some(expected));
         }
-        let unknown = parse_args(&["say", "--form", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--form\" for say; did you mean --from?"), "{unknown}");
-        let unknown = parse_args(&["say", "--index", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--index\" for say; did you mean --from?"), "{unknown}");
-        for (given, why) in [
+        let error = parse_args(&["say", "--form", "1"]).err().unwrap_or_default();
+        assert!(error.starts_with("unknown option \"--form\" for say; did you mean --from?"), "{error}");
+        let error = parse_args(&["say", "--index", "1"]).err().unwrap_or_default();
+        assert!(error.starts_with("unknown option \"--index\" for say; did you mean --from?"), "{error}");
+        for (args, expected) in [
             (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
             (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
             (&["start"], "`docker container start node_3`, or type `start 3`"),
         ] {
-            let unknown = parse_args(given).err().unwrap_or_default();
+            let error = parse_args(args).err().unwrap_or_default();
             assert_eq!(
-                unknown,
-                format!("unknown command {:?}; run {why} in the terminal of `client cluster`", given[0])
+                error,
+                format!("unknown command {:?}; run {expected} in the terminal of `client cluster`", args[0])
             );
         }
-        let unknown = parse_args(&["say", "--x", "1"]).err().unwrap_or_default();
-        assert!(unknown.starts_with("unknown option \"--x\" for say; expected --cluster, --timeout, --help, --from"));
+        let error = parse_args(&["say", "--x", "1"]).err().unwrap_or_default();
+        assert!(error.starts_with("unknown option \"--x\" for say; expected --cluster, --timeout, --help, --from"));
         let (_, arguments) = parse_args(&["say", "--from", "+1"]).unwrap();
-        assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(why))
-            if why == "--from: expected a number from 1 to 9, got \"+1\""));
+        assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(error))
+            if error == "--from: expected a number from 1 to 9, got \"+1\""));
     }
 
     #[test]
     fn help_takes_precedence_over_the_command() {
-        assert_eq!(parse_args(&["say", "--help"]).err().as_deref(), Some(TEST.help));
-        assert_eq!(parse_args(&["help", "say"]).err().as_deref(), Some(TEST.help));
+        assert_eq!(parse_args(&["say", "--help"]).err().as_deref(), Some(TEST_COMMAND.help));
+        assert_eq!(parse_args(&["help", "say"]).err().as_deref(), Some(TEST_COMMAND.help));
         assert_eq!(parse_args(&["help", "all"]).err().as_deref(), Some("all commands"));
         assert_eq!(parse_args(&["--help", "all"]).err().as_deref(), Some("all commands"));
         assert_eq!(parse_args(&[]).err(), parse_args(&["--help"]).err());
@@ -440,8 +443,8 @@ mod tests {
 
     #[test]
     fn version_is_only_recognized_before_the_command() {
-        for given in ["--version", "-V", "version"] {
-            assert_eq!(parse_args(&[given]).err().as_deref(), Some("version"));
+        for args in ["--version", "-V", "version"] {
+            assert_eq!(parse_args(&[args]).err().as_deref(), Some("version"));
         }
         assert_eq!(parse_args(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
     }

@@ -25,7 +25,7 @@ impl Failure {
     /// Why the command failed.
     pub fn message(&self) -> &str {
         match self {
-            Failure::Usage(why) | Failure::Failed(why) | Failure::Refused(why) => why,
+            Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
             Failure::OutputClosed | Failure::Reported(_) => "standard output is closed",
         }
     }
@@ -33,8 +33,8 @@ impl Failure {
     /// Adds to a usage error where to find help: for this command, or in the list of all commands.
     pub fn with_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
-            (Failure::Usage(why), Some(name)) => Failure::Usage(format!("{why} (see client {name} --help)")),
-            (Failure::Usage(why), None) => Failure::Usage(format!("{why} (see client help all)")),
+            (Failure::Usage(message), Some(name)) => Failure::Usage(format!("{message} (see client {name} --help)")),
+            (Failure::Usage(message), None) => Failure::Usage(format!("{message} (see client help all)")),
             (other, _) => other,
         }
     }
@@ -42,7 +42,9 @@ impl Failure {
     /// The line on standard error with which the program ends.
     pub fn error_line(&self) -> String {
         match self {
-            Failure::Usage(why) | Failure::Failed(why) | Failure::Refused(why) => format!("client: {why}\n"),
+            Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => {
+                format!("client: {message}\n")
+            }
             Failure::OutputClosed | Failure::Reported(_) => String::new(),
         }
     }

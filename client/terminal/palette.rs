@@ -30,7 +30,7 @@ fn env_var(name: &str) -> Option<String> {
 /// The choice of `--color`; the default is `auto`.
 pub fn from_arguments(arguments: &Arguments) -> Result<bool, Failure> {
     let color = Color::read(arguments.value("--color").unwrap_or("auto"));
-    Ok(match color.map_err(|why| Failure::Usage(format!("--color: {why}")))? {
+    Ok(match color.map_err(|error| Failure::Usage(format!("--color: {error}")))? {
         Color::Auto => use_colors(),
         Color::Always => true,
         Color::Never => false,

@@ -24,7 +24,7 @@ pub struct Screen {
 impl Screen {
     /// Ask before each write: the window may be resized, and a job in the background shares it with the shell.
     pub fn current() -> Screen {
-        let width = width::columns_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
+        let width = width::terminal_width_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
         let can_rewrite = is_ansi_terminal(&io::stdout()) && !in_background();
         Screen { width, is_rewritable: !was_suspended() && can_rewrite }
     }
@@ -36,11 +36,11 @@ fn was_suspended() -> bool {
     /// When the program was last seen running, and whether there was a gap before.
     static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
     static START_TICKER: Once = Once::new();
-    let tick = |keeps_gap: bool| {
+    let tick = |keep_gap: bool| {
         let mut last_tick = unpoisoned(LAST_TICK.lock());
-        let gap = last_tick.is_some_and(|(at, gap)| gap || at.elapsed() > SUSPEND_THRESHOLD);
-        *last_tick = Some((Instant::now(), gap && keeps_gap));
-        gap
+        let had_gap = last_tick.is_some_and(|(ticked_at, had_gap)| had_gap || ticked_at.elapsed() > SUSPEND_THRESHOLD);
+        *last_tick = Some((Instant::now(), had_gap && keep_gap));
+        had_gap
     };
     START_TICKER.call_once(|| {
         // Without the thread each pause looks like a gap, which only keeps rows from being rewritten.

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_glob_quotes_its_directory() {
+    fn glob_quotes_its_directory() {
         let expected = if cfg!(windows) { r"(Convert-Path 'my logs\*.log')" } else { "'my logs'/*.log" };
         assert_eq!(glob("my logs", "*.log"), expected);
     }

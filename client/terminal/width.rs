@@ -13,7 +13,7 @@ pub fn columns() -> Option<u64> {
 }
 
 /// The same later on, without waiting.
-pub fn columns_now() -> Option<u64> {
+pub fn terminal_width_now() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
@@ -46,24 +46,24 @@ fn stty_columns() -> Option<u64> {
 /// Breaks the text at spaces into pieces of at most `width` columns; a longer word is broken anywhere.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut rows = Vec::new();
-    let (mut row, mut used) = (String::new(), 0);
+    let (mut row, mut row_width) = (String::new(), 0);
     for word in text.split(' ') {
-        let needed = columns_of(word);
-        if used > 0 && used + 1 + needed > width {
+        let word_width = columns_of(word);
+        if row_width > 0 && row_width + 1 + word_width > width {
             rows.push(std::mem::take(&mut row));
-            used = 0;
-        } else if used > 0 {
+            row_width = 0;
+        } else if row_width > 0 {
             row.push(' ');
-            used += 1;
+            row_width += 1;
         }
         for c in word.chars() {
-            let char_width = columns_of_char(c);
-            if used + char_width > width {
+            let char_width = char_display_width(c);
+            if row_width + char_width > width {
                 rows.push(std::mem::take(&mut row));
-                used = 0;
+                row_width = 0;
             }
             row.push(c);
-            used += char_width;
+            row_width += char_width;
         }
     }
     rows.push(row);
@@ -71,12 +71,12 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
 }
 
 pub fn columns_of(text: &str) -> usize {
-    text.chars().map(columns_of_char).sum()
+    text.chars().map(char_display_width).sum()
 }
 
 /// How many columns a character takes: two for East Asian letters and emoji, none for an accent that is combined with
 /// the letter before it. This is an estimate, since std has no table for it.
-fn columns_of_char(c: char) -> usize {
+fn char_display_width(c: char) -> usize {
     match c {
         '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}' => 0,
         '\u{1100}'..='\u{115f}'
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_wrapped_at_spaces_and_long_words_anywhere() {
+    fn wrap_breaks_at_spaces_and_inside_long_words() {
         assert_eq!(wrap("granted to node_1", 10), ["granted to", "node_1"]);
         assert_eq!(wrap("abcdefgh ij", 5), ["abcde", "fgh", "ij"]);
         assert_eq!(wrap("a  b", 10), ["a  b"]);

@@ -48,7 +48,7 @@ impl From<Failure> for PlayError {
 
 pub type PlayResult<T = ()> = Result<T, PlayError>;
 
-/// The index of a line in [`Harness::received`].
+/// The index of a line in [`Harness::line_count`].
 pub type LineIndex = usize;
 
 pub struct Harness {
@@ -63,7 +63,7 @@ pub struct Harness {
     /// All lines, in the order of their arrival.
     received: Vec<(NodeId, WatchedLine)>,
     /// The nodes that do not run, and how many lines there were before they died.
-    pub dead: BTreeMap<NodeId, LineIndex>,
+    pub dead_nodes: BTreeMap<NodeId, LineIndex>,
 }
 
 impl Harness {
@@ -77,16 +77,16 @@ impl Harness {
             options,
             cluster_nodes,
             received: Vec::new(),
-            dead: BTreeMap::new(),
+            dead_nodes: BTreeMap::new(),
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = NodeId> {
+    fn all_nodes(&self) -> impl Iterator<Item = NodeId> {
         self.options.cluster.members().map(|(node, _)| node)
     }
 
-    pub fn running(&self) -> Vec<NodeId> {
-        self.all().filter(|node| !self.dead.contains_key(node)).collect()
+    pub fn running_nodes(&self) -> Vec<NodeId> {
+        self.all_nodes().filter(|node| !self.dead_nodes.contains_key(node)).collect()
     }
 
     pub fn address(&self, node: NodeId) -> &str {
@@ -98,20 +98,20 @@ impl Harness {
     /// Takes the lines that have arrived. Returns the index of the next one.
     pub fn checkpoint(&mut self) -> PlayResult<LineIndex> {
         self.receive(Duration::ZERO)?;
-        Ok(self.received())
+        Ok(self.line_count())
     }
 
     /// How many lines there are.
-    pub fn received(&self) -> LineIndex {
+    pub fn line_count(&self) -> LineIndex {
         self.received.len()
     }
 
     /// Receives all pending lines, waiting at most `timeout` for the first.
     fn receive(&mut self, timeout: Duration) -> PlayResult {
         let mut timeout = timeout;
-        while let Some(received) = self.cluster_nodes.receive(timeout) {
+        while let Some(item) = self.cluster_nodes.receive(timeout) {
             timeout = Duration::ZERO;
-            match received {
+            match item {
                 FeedItem::Line(node, line) => self.received.push((node, line)),
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
                 // A line that is no event. `verify` takes it for one that was cut off, and so accepts that lines are
@@ -136,10 +136,10 @@ impl Harness {
     }
 
     /// Takes the lines that arrive within this time.
-    pub fn receive_for(&mut self, time: Duration) -> PlayResult {
-        let end = Instant::now() + time;
-        while let Some(left) = end.checked_duration_since(Instant::now()) {
-            self.receive(left)?;
+    pub fn receive_for(&mut self, duration: Duration) -> PlayResult {
+        let deadline = Instant::now() + duration;
+        while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
+            self.receive(remaining)?;
         }
         Ok(())
     }
@@ -147,38 +147,38 @@ impl Harness {
     /// The lines from this index on, in the form that claims check.
     pub fn lines_since(&self, since: LineIndex) -> impl Iterator<Item = (LineIndex, Option<&Event>, &str)> + Clone {
         let lines = self.received.iter().enumerate().skip(since);
-        let is_known =
+        let is_checkable =
             |(_, (source, line)): &(LineIndex, &(NodeId, WatchedLine))| *source == CLIENT_ID || line.event().is_some();
-        lines.filter(is_known).map(|(at, (_, line))| (at, line.event(), line.text()))
+        lines.filter(is_checkable).map(|(index, (_, line))| (index, line.event(), line.text()))
     }
 
-    pub fn text(&self, at: LineIndex) -> &str {
-        self.received[at].1.text()
+    pub fn line_text(&self, index: LineIndex) -> &str {
+        self.received[index].1.text()
     }
 
     /// Returns the index of this node's first event that matches `predicate`, starting at `since`.
-    pub fn find(&self, node: NodeId, since: LineIndex, predicate: impl Fn(&Event) -> bool) -> Option<LineIndex> {
-        let mut events = self.lines_since(since).filter_map(|(at, event, _)| Some((at, event?)));
-        events.find(|(_, event)| event.node == node && predicate(event)).map(|(at, _)| at)
+    pub fn find_event(&self, node: NodeId, since: LineIndex, predicate: impl Fn(&Event) -> bool) -> Option<LineIndex> {
+        let mut events = self.lines_since(since).filter_map(|(index, event, _)| Some((index, event?)));
+        events.find(|(_, event)| event.node == node && predicate(event)).map(|(index, _)| index)
     }
 
     pub fn print_lines(&self, mut lines: Vec<LineIndex>) -> PlayResult {
-        lines.sort_by_key(|at| (self.received[*at].1.event().map(|event| event.at), *at));
-        Ok(self.narrator.lines(&lines.iter().map(|at| &self.received[*at].1).collect::<Vec<_>>())?)
+        lines.sort_by_key(|index| (self.received[*index].1.event().map(|event| event.at), *index));
+        Ok(self.narrator.print_log_lines(&lines.iter().map(|index| &self.received[*index].1).collect::<Vec<_>>())?)
     }
 
     // ---- ask -----------------------------------------------------------------------------------
 
-    /// Waits until `poll` returns a value. `what` describes the condition in the timeout error.
-    pub fn wait_for<T>(&mut self, what: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
+    /// Waits until `poll` returns a value. `description` describes the condition in the timeout error.
+    pub fn wait_for<T>(&mut self, description: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
             // After the deadline it looks a last time: the line may have come while this thread was not running.
             let timed_out = Instant::now() > deadline;
             self.receive(POLL_INTERVAL)?;
             match poll(self) {
-                Some(found) => return Ok(found),
-                None if timed_out => return Err(Failure::Failed(format!("timed out waiting for {what}")).into()),
+                Some(value) => return Ok(value),
+                None if timed_out => return Err(Failure::Failed(format!("timed out waiting for {description}")).into()),
                 None => {}
             }
         }
@@ -196,7 +196,7 @@ impl Harness {
 
     /// The leader and its term, once all running nodes follow it.
     pub fn leader(&self) -> Option<(NodeId, Term)> {
-        let statuses = self.statuses(&self.running())?;
+        let statuses = self.statuses(&self.running_nodes())?;
         let leader = status::leader(&statuses)?;
         let follows = |status: &NodeStatus| status.leader == Some(leader.node) && status.term == leader.term;
         statuses.iter().all(follows).then_some((leader.node, leader.term))
@@ -204,9 +204,10 @@ impl Harness {
 
     /// Waits until no running node has heard a leader, or as leader a majority, for this long.
     pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
-        let (nodes, what) = (self.running(), format!("{} s without a message from a leader", duration.as_secs_f64()));
-        let is_over = |status: &NodeStatus| status.heard.is_none_or(|received| received > duration);
-        self.wait_for(&what, &|harness| harness.statuses(&nodes)?.iter().all(is_over).then_some(()))
+        let (nodes, description) =
+            (self.running_nodes(), format!("{} s without a message from a leader", duration.as_secs_f64()));
+        let is_silent = |status: &NodeStatus| status.heard.is_none_or(|elapsed| elapsed > duration);
+        self.wait_for(&description, &|harness| harness.statuses(&nodes)?.iter().all(is_silent).then_some(()))
     }
 
     // ---- act -----------------------------------------------------------------------------------
@@ -214,15 +215,15 @@ impl Harness {
     /// Sends faults to nodes. An error: one of them has not carried them out.
     pub fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<(), Failure> {
         let mut results = send_faults(&self.options, faults).into_iter();
-        let Some((node, Err(error))) = results.find(|(_, results)| results.is_err()) else { return Ok(()) };
+        let Some((node, Err(error))) = results.find(|(_, result)| result.is_err()) else { return Ok(()) };
         let help = error.why.is_stopped().then(|| format!("; help: {}", self.options.runner().start_hint(&[node])));
         Err(Failure::Failed(format!("{node}: {error}{}", help.unwrap_or_default())))
     }
 
     /// Ends the faults of all running nodes.
     pub fn heal(&self) -> Result<(), Failure> {
-        let heal: Vec<_> = self.running().into_iter().map(|node| (node, vec![Fault::Heal])).collect();
-        self.send_faults(&heal)
+        let faults: Vec<_> = self.running_nodes().into_iter().map(|node| (node, vec![Fault::Heal])).collect();
+        self.send_faults(&faults)
     }
 
     /// Kills nodes as `kill -9` does. If the user named the cluster, each starts again by itself after this time.
@@ -233,7 +234,7 @@ impl Harness {
                 true => self.cluster_nodes.kill(*node),
                 false => self.send_faults(&[(*node, vec![Fault::Crash { back_after }])])?,
             }
-            self.dead.insert(*node, died_at);
+            self.dead_nodes.insert(*node, died_at);
         }
         // `has_process` is true until the last line of the process has been received.
         let has_exited = |harness: &Harness, node: &NodeId| {
@@ -248,18 +249,20 @@ impl Harness {
     /// Starts dead nodes, with their old disks.
     pub fn start(&mut self, nodes: &[NodeId]) -> PlayResult {
         nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
-        let started = |event: &Event| matches!(event.fact, Fact::Start { .. });
+        let is_start_event = |event: &Event| matches!(event.fact, Fact::Start { .. });
         self.wait_for("the restarted nodes to answer", &|harness| {
             harness.statuses(nodes)?;
-            nodes.iter().try_for_each(|node| harness.find(*node, *harness.dead.get(node)?, started).map(drop))
+            nodes.iter().try_for_each(|node| {
+                harness.find_event(*node, *harness.dead_nodes.get(node)?, is_start_event).map(drop)
+            })
         })?;
-        self.dead.retain(|node, _| !nodes.contains(node));
+        self.dead_nodes.retain(|node, _| !nodes.contains(node));
         Ok(())
     }
 
     /// Starts all own nodes for the first time. In a given cluster it ends the faults of an earlier play.
     pub fn set_up(&mut self) -> PlayResult {
-        let nodes = self.running();
+        let nodes = self.running_nodes();
         if !self.cluster_nodes.is_temporary() {
             let faults = |node| active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
             let is_healthy = |node: &NodeId| faults(*node).is_some_and(|active_faults| active_faults.is_empty());
@@ -272,23 +275,25 @@ impl Harness {
     /// Waits until all running nodes are in one term, follow the leader if there is one, and have all entries. Right
     /// after a partition they do not, and without their timers they never would.
     pub fn wait_until_caught_up(&mut self) -> PlayResult {
-        let nodes = self.running();
+        let nodes = self.running_nodes();
         let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;
         let log_end = |status: &NodeStatus| (status.last.term, status.last.index);
         let newest = statuses.iter().map(log_end).max().unwrap_or_default();
-        let have_caught_up = |all: &[NodeStatus]| {
-            let leader = status::leader(all).map(|leader| leader.node);
-            let follows = |node_status: &NodeStatus| leader.is_none() || node_status.leader == leader;
-            all.iter().all(|node_status| {
-                node_status.term == all[0].term && log_end(node_status) >= newest && follows(node_status)
-            })
+        let have_caught_up = |statuses: &[NodeStatus]| {
+            let leader = status::leader(statuses).map(|leader| leader.node);
+            let follows = |status: &NodeStatus| leader.is_none() || status.leader == leader;
+            statuses
+                .iter()
+                .all(|status| status.term == statuses[0].term && log_end(status) >= newest && follows(status))
         };
         if have_caught_up(&statuses) {
             return Ok(());
         }
         self.heal()?;
-        self.wait_for("all nodes to catch up", &|harness| harness.statuses(&nodes).filter(|all| have_caught_up(all)))
-            .map(drop)
+        self.wait_for("all nodes to catch up", &|harness| {
+            harness.statuses(&nodes).filter(|statuses| have_caught_up(statuses))
+        })
+        .map(drop)
     }
 
     /// Ends own nodes, and heals given ones. Returns all lines of each node.
@@ -296,7 +301,7 @@ impl Harness {
         if !self.cluster_nodes.is_temporary() {
             heal(&self.options);
         }
-        let nodes: Vec<NodeId> = self.all().collect();
+        let nodes: Vec<NodeId> = self.all_nodes().collect();
         nodes.iter().for_each(|node| self.cluster_nodes.kill(*node));
         // A failure here must not hide the result of the scenario.
         let _ = self.wait_for("the nodes to exit", &|harness| {

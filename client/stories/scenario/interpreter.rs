@@ -42,7 +42,7 @@ pub struct Interpreter<'a> {
     /// The lines before this one are in `entries`.
     next_unread_line: LineIndex,
     /// The links that the story has cut.
-    cut: BTreeSet<Direction>,
+    cut_links: BTreeSet<Direction>,
     /// All messages wait in their senders.
     is_holding: bool,
     /// The nodes whose messages wait, in the order in which the story made them send.
@@ -62,40 +62,41 @@ impl Interpreter<'_> {
             first_line: 0,
             entries: Entries::default(),
             next_unread_line: 0,
-            cut: BTreeSet::new(),
+            cut_links: BTreeSet::new(),
             is_holding: false,
             pending_senders: Vec::new(),
             pending_kills: Vec::new(),
         };
         for (line, next_index) in script.lines.iter().zip(1..) {
-            let mut next = script.lines[next_index..].iter().filter(|line| !matches!(line.says, Instruction::Words(_)));
-            let delivers_next =
-                next.next().is_none_or(|next| matches!(next.says, Instruction::DeliverAll | Instruction::Run(_)));
+            let mut remaining =
+                script.lines[next_index..].iter().filter(|line| !matches!(line.says, Instruction::Words(_)));
+            let next_delivers_all =
+                remaining.next().is_none_or(|next| matches!(next.says, Instruction::DeliverAll | Instruction::Run(_)));
             let renumber = |text: &String| renumber(text, interpreter.base);
             match &line.says {
-                Instruction::Words(words) => interpreter.harness.narrator.print_comment(&renumber(words))?,
+                Instruction::Words(comment) => interpreter.harness.narrator.print_comment(&renumber(comment))?,
                 Instruction::Question(question, answers) => interpreter
                     .harness
                     .narrator
                     .ask_question(&renumber(question), &Vec::from_iter(answers.iter().map(renumber)))?,
-                Instruction::Claim(claim) => interpreter.claim(claim, line)?,
+                Instruction::Claim(claim) => interpreter.check_claim(claim, line)?,
                 Instruction::Lab { .. } => interpreter.prepare(script.keeps_leader)?,
                 instruction => {
                     interpreter.harness.narrator.command('>', &line.words)?;
-                    interpreter.execute(instruction, delivers_next)?;
+                    interpreter.execute(instruction, next_delivers_all)?;
                 }
             }
         }
         Ok(interpreter.base.term)
     }
 
-    /// Carries out one line. `delivers_next`: the next line lets all messages arrive, so they need not wait.
-    fn execute(&mut self, instruction: &Instruction, delivers_next: bool) -> PlayResult {
+    /// Carries out one line. `next_delivers_all`: the next line lets all messages arrive, so they need not wait.
+    fn execute(&mut self, instruction: &Instruction, next_delivers_all: bool) -> PlayResult {
         let may_send = !matches!(
             instruction,
             Instruction::DeliverAll | Instruction::Run(_) | Instruction::Crash(_) | Instruction::Cut(_)
         );
-        if may_send && !delivers_next {
+        if may_send && !next_delivers_all {
             self.set_holding(true)?;
         }
         if let Instruction::Timer(node) | Instruction::Write(node, _) = instruction
@@ -109,11 +110,11 @@ impl Interpreter<'_> {
         match instruction {
             Instruction::Timer(node) => self.fire_timer(*node),
             Instruction::DeliverAll => self.deliver_all(),
-            Instruction::Run(time) => {
+            Instruction::Run(duration) => {
                 self.deliver_all()?;
-                self.set_timers(&self.harness.running(), true)?;
-                self.harness.receive_for(*time)?;
-                self.set_timers(&self.harness.running(), false)?;
+                self.set_timers_enabled(&self.harness.running_nodes(), true)?;
+                self.harness.receive_for(*duration)?;
+                self.set_timers_enabled(&self.harness.running_nodes(), false)?;
                 self.wait_until_idle()
             }
             Instruction::Deliver((links, _)) => {
@@ -163,7 +164,7 @@ impl Interpreter<'_> {
     /// Switches all timers off, and notes where the story begins in the log of a given cluster.
     fn prepare(&mut self, keeps_leader: bool) -> PlayResult {
         self.harness.wait_until_caught_up()?;
-        self.set_timers(&self.harness.running(), false)?;
+        self.set_timers_enabled(&self.harness.running_nodes(), false)?;
         self.wait_until_connected()?;
         self.wait_until_idle()?;
         if !keeps_leader {
@@ -196,7 +197,7 @@ impl Interpreter<'_> {
             ))?;
             self.harness.kill(&[leader], Some(RESTART_DELAY))?;
             self.harness.start(&[leader])?;
-            self.set_timers(&[leader], false)?;
+            self.set_timers_enabled(&[leader], false)?;
             self.wait_until_connected()?;
         }
         self.wait_until_idle()
@@ -210,8 +211,8 @@ impl Interpreter<'_> {
         Ok(self.harness.send_faults(&faults)?)
     }
 
-    fn set_timers(&self, nodes: &[NodeId], runs: bool) -> PlayResult {
-        self.send_faults(nodes, |_| vec![Fault::Timer { runs }])
+    fn set_timers_enabled(&self, nodes: &[NodeId], enabled: bool) -> PlayResult {
+        self.send_faults(nodes, |_| vec![Fault::Timer { runs: enabled }])
     }
 
     /// Lets all messages arrive, with those that they cause. The messages of the first node in `pending_senders` arrive
@@ -239,7 +240,7 @@ impl Interpreter<'_> {
 
     /// Sends the fault `action` for the messages that are held on these links.
     fn send_held_fault(&self, action: Held, links: &[Direction]) -> PlayResult {
-        self.send_faults(&[&self.harness.running()[..], &self.pending_kills].concat(), |node| {
+        self.send_faults(&[&self.harness.running_nodes()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();
             if peers.is_empty() { Vec::new() } else { vec![Fault::Held { what: action, peers }] }
         })
@@ -264,20 +265,20 @@ impl Interpreter<'_> {
 
     /// From now on some percent of the messages on these links are lost.
     fn set_loss(&self, links: &[Direction], percent: u8) -> PlayResult {
-        self.send_faults(&self.harness.running(), |node| {
+        self.send_faults(&self.harness.running_nodes(), |node| {
             let peers = links.iter().filter(|link| link.0 == node).map(|link| link.1);
             peers.map(|peer| Fault::Loss { peer, percent }).collect()
         })
     }
 
     fn cut(&mut self, links: &[Direction]) -> PlayResult {
-        self.cut.extend(links);
+        self.cut_links.extend(links);
         self.set_loss(links, 100)?;
         if self.is_holding { self.release(Held::Lose, links) } else { Ok(()) }
     }
 
     fn heal(&mut self, links: &[Direction]) -> PlayResult {
-        let mut healed: Vec<Direction> = links.iter().filter(|link| self.cut.remove(link)).copied().collect();
+        let mut healed: Vec<Direction> = links.iter().filter(|link| self.cut_links.remove(link)).copied().collect();
         healed.retain(|link| self.is_open(link, &[]));
         self.set_loss(&healed, 0)?;
         self.wait_until_connected()
@@ -288,10 +289,10 @@ impl Interpreter<'_> {
         // The processes of some nodes run, although the story has killed them.
         let is_dead_but_running = |node| {
             self.pending_kills.contains(node)
-                || !self.harness.cluster_nodes.is_temporary() && self.harness.dead.contains_key(node)
+                || !self.harness.cluster_nodes.is_temporary() && self.harness.dead_nodes.contains_key(node)
         };
-        let seems_dead = |node| !restarting.contains(node) && is_dead_but_running(node);
-        !self.cut.contains(link) && !seems_dead(&link.0) && !seems_dead(&link.1)
+        let is_isolated = |node| !restarting.contains(node) && is_dead_but_running(node);
+        !self.cut_links.contains(link) && !is_isolated(&link.0) && !is_isolated(&link.1)
     }
 
     /// The links from these nodes and to them.
@@ -311,7 +312,7 @@ impl Interpreter<'_> {
         self.set_loss(&self.links_to(nodes), 100)?;
         self.release(Held::Lose, &self.links_to(nodes))?;
         self.pending_kills.extend(nodes);
-        self.harness.dead.extend(nodes.iter().map(|node| (*node, 0)));
+        self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
     }
 
@@ -338,11 +339,11 @@ impl Interpreter<'_> {
         self.set_loss(&links, 100)?;
         self.harness.kill(nodes, Some(RESTART_DELAY))?;
         self.harness.start(nodes)?;
-        self.set_timers(nodes, false)?;
+        self.set_timers_enabled(nodes, false)?;
         // Only the new processes have lost their faults.
         links.retain(|link| nodes.contains(&link.0));
         self.set_loss(&links, 100)?;
-        self.harness.dead.extend(nodes.iter().map(|node| (*node, 0)));
+        self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
     }
 
@@ -360,7 +361,7 @@ impl Interpreter<'_> {
         }
         self.harness.start(nodes)?;
         // A node that starts again has no faults.
-        self.set_timers(nodes, false)?;
+        self.set_timers_enabled(nodes, false)?;
         if self.is_holding {
             self.send_held_fault(Held::Hold, &self.links_of(nodes))?;
         }
@@ -371,7 +372,7 @@ impl Interpreter<'_> {
     // ---- time ----------------------------------------------------------------------------------
 
     fn statuses(&mut self) -> PlayResult<Vec<NodeStatus>> {
-        let nodes = self.harness.running();
+        let nodes = self.harness.running_nodes();
         self.harness.wait_for("the nodes to answer", &|harness| harness.statuses(&nodes))
     }
 
@@ -403,11 +404,11 @@ impl Interpreter<'_> {
 
     /// Waits until all nodes that can hear each other are connected.
     fn wait_until_connected(&mut self) -> PlayResult {
-        let (nodes, cut) = (self.harness.running(), &self.cut);
+        let (nodes, cut_links) = (self.harness.running_nodes(), &self.cut_links);
         self.harness.wait_for("the nodes to connect", &|harness| {
             let is_fully_connected = |status: &NodeStatus| {
                 let node = status.node;
-                let is_cut = |peer| cut.contains(&(node, peer)) || cut.contains(&(peer, node));
+                let is_cut = |peer| cut_links.contains(&(node, peer)) || cut_links.contains(&(peer, node));
                 status.peers.iter().all(|(peer, up)| *up || !nodes.contains(peer) || is_cut(*peer))
             };
             harness.statuses(&nodes)?.iter().all(is_fully_connected).then_some(())
@@ -417,23 +418,23 @@ impl Interpreter<'_> {
     fn fire_timer(&mut self, node: NodeId) -> PlayResult {
         let since = self.harness.checkpoint()?;
         if self.statuses()?.iter().any(|status| status.node == node && status.leads()) {
-            self.set_timers(&[node], true)?;
+            self.set_timers_enabled(&[node], true)?;
             // A leader without a connection sends no heartbeat, so this wait has a time limit.
             let (is_heartbeat, deadline) = (
                 |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. }),
                 Instant::now() + self.harness.heartbeat_interval * 2,
             );
-            while self.harness.find(node, since, is_heartbeat).is_none() && Instant::now() < deadline {
+            while self.harness.find_event(node, since, is_heartbeat).is_none() && Instant::now() < deadline {
                 self.harness.receive_for(POLL_INTERVAL)?;
             }
-            return self.set_timers(&[node], false);
+            return self.set_timers_enabled(&[node], false);
         }
         // Voters refuse a pre-vote for two heartbeats after they have heard a leader (thesis §9.6).
         self.harness.wait_for_leader_silence(self.harness.heartbeat_interval * 2)?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
         let is_campaigning = |event: &Event| event.role != Role::Follower && !matches!(event.fact, Fact::Fault { .. });
         self.harness
-            .wait_for("the node to start an election", &|harness| harness.find(node, since, is_campaigning))
+            .wait_for("the node to start an election", &|harness| harness.find_event(node, since, is_campaigning))
             .map(drop)
     }
 
@@ -454,37 +455,37 @@ impl Interpreter<'_> {
         let (address, timeout) = (self.harness.address(node).to_string(), self.harness.options.timeout);
         let (name, sender) = (instruction.request(), self.harness.cluster_nodes.sender());
         start_thread("client", move || {
-            let send_request = || Page::fetch(&mut Connection::open(&address, REQUEST_TIMEOUT)?, &request, timeout);
-            let line = WatchedLine::parse(&format!("client {name}: {}", format_response(send_request())));
+            let fetch = || Page::fetch(&mut Connection::open(&address, REQUEST_TIMEOUT)?, &request, timeout);
+            let line = WatchedLine::parse(&format!("client {name}: {}", format_response(fetch())));
             let _ = sender.send(FeedItem::Line(CLIENT_ID, line));
         })?;
         Ok(())
     }
 
-    fn claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
+    fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
         let claim = claim.offset_by(self.base);
         // Some claims also need the lines before the story.
         let first_line = if claim.asks_judge() { 0 } else { self.first_line };
         let deadline = Instant::now() + self.harness.options.timeout;
-        let mut last_line = Instant::now();
+        let mut last_line_at = Instant::now();
         let finding = loop {
-            let timed_out = Instant::now() > deadline.min(last_line + CLAIM_IDLE_TIMEOUT);
-            let before = self.harness.received();
+            let timed_out = Instant::now() > deadline.min(last_line_at + CLAIM_IDLE_TIMEOUT);
+            let before = self.harness.line_count();
             self.harness.receive_for(POLL_INTERVAL)?;
-            if self.harness.received() > before {
-                last_line = Instant::now();
+            if self.harness.line_count() > before {
+                last_line_at = Instant::now();
             }
             self.harness
                 .lines_since(self.next_unread_line)
                 .filter_map(|line| line.1)
                 .for_each(|event| self.entries.learn(event));
-            self.next_unread_line = self.harness.received();
+            self.next_unread_line = self.harness.line_count();
             match claim.check(self.harness.lines_since(first_line), &self.entries) {
                 Finding::Missing { .. } | Finding::Kept(_) if !timed_out => {}
                 finding => break finding,
             }
         };
-        match finding.why(|at| self.harness.text(at)) {
+        match finding.why(|index| self.harness.line_text(index)) {
             Some(reason) if self.base == EntryId::ZERO => Err(PlayError::Violation(line.error_message(&reason))),
             Some(reason) => Err(PlayError::Violation(
                 line.error_message(&format!("expected that {}: {reason}", claim.to_sentence())),

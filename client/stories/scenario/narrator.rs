@@ -44,9 +44,12 @@ impl Narrator {
 
     /// Sends its text, without colours, to the receiver.
     pub fn capturing() -> (Narrator, Receiver<String>) {
-        let (sender, text) = channel();
+        let (sender, receiver) = channel();
         let collector = Some(sender);
-        (Narrator { collector, colors: false, quiet: false, is_interactive: false, width: MAX_PARAGRAPH_WIDTH }, text)
+        (
+            Narrator { collector, colors: false, quiet: false, is_interactive: false, width: MAX_PARAGRAPH_WIDTH },
+            receiver,
+        )
     }
 
     fn write(&self, text: &str) -> Result<(), Failure> {
@@ -60,23 +63,23 @@ impl Narrator {
         if self.quiet { Ok(()) } else { self.write(text) }
     }
 
-    fn paint(&self, code: &str, text: &str) -> String {
-        if self.colors { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_string() }
+    fn paint(&self, sgr_code: &str, text: &str) -> String {
+        if self.colors { format!("\x1b[{sgr_code}m{text}\x1b[0m") } else { text.to_string() }
     }
 
     /// The name of the scenario and its subject.
     pub fn print_title(&self, name: &str, description: &str) -> Result<(), Failure> {
-        let gap = if description.is_empty() { "" } else { ": " };
-        self.print(&format!("{}{gap}{description}\n", self.paint("1", name)))
+        let separator = if description.is_empty() { "" } else { ": " };
+        self.print(&format!("{}{separator}{description}\n", self.paint("1", name)))
     }
 
     pub fn print_paragraph(&self, text: &str) -> Result<(), Failure> {
-        self.print(&paragraph(text, "   ", self.width))
+        self.print(&format_paragraph(text, "   ", self.width))
     }
 
     /// A comment of the story.
     pub fn print_comment(&self, text: &str) -> Result<(), Failure> {
-        self.print(&format!("\n{}", paragraph(text, "   ", self.width)))
+        self.print(&format!("\n{}", format_paragraph(text, "   ", self.width)))
     }
 
     /// A question of the story. The first answer is the right one. On a terminal it appears after Enter.
@@ -89,8 +92,8 @@ impl Narrator {
         let Some(correct) = choices.first() else { return Ok(()) };
         if self.is_interactive {
             self.print("   Press Enter for the answer. ")?;
-            let read = io::stdin().lock().take(MAX_INPUT_BYTES).read_line(&mut String::new());
-            read.map_err(|error| Failure::Failed(format!("cannot read from the terminal: {error}")))?;
+            let result = io::stdin().lock().take(MAX_INPUT_BYTES).read_line(&mut String::new());
+            result.map_err(|error| Failure::Failed(format!("cannot read from the terminal: {error}")))?;
         }
         self.print_paragraph(&format!("The answer: {correct}."))
     }
@@ -107,12 +110,12 @@ impl Narrator {
 
     /// A claim that holds.
     pub fn print_passed_claim(&self, claim: &str) -> Result<(), Failure> {
-        let text = paragraph(claim, "     ", self.width);
+        let text = format_paragraph(claim, "     ", self.width);
         self.print(&format!("   {} {}", self.paint("32", "✓"), text.trim_start()))
     }
 
     /// Lines of the nodes' logs.
-    pub fn lines(&self, lines: &[&WatchedLine]) -> Result<(), Failure> {
+    pub fn print_log_lines(&self, lines: &[&WatchedLine]) -> Result<(), Failure> {
         let should_collapse = lines.len() > MAX_SIMILAR_LINES && lines.iter().all(|line| is_repetitive(line));
         let (visible, hidden) = lines.split_at(if should_collapse { MAX_SIMILAR_LINES - 1 } else { lines.len() });
         let mut text = String::new();
@@ -131,8 +134,8 @@ impl Narrator {
     }
 
     pub fn print_pass(&self, name: &str) -> Result<(), Failure> {
-        let gap = if self.quiet { "" } else { "\n" };
-        self.write(&format!("{gap}{} {name}\n", self.paint("1;32", "PASS")))
+        let separator = if self.quiet { "" } else { "\n" };
+        self.write(&format!("{separator}{} {name}\n", self.paint("1;32", "PASS")))
     }
 
     pub fn print_fail(&self, name: &str, reason: &str) -> Result<(), Failure> {
@@ -151,7 +154,7 @@ fn is_repetitive(line: &WatchedLine) -> bool {
 }
 
 /// The text in lines of this width, each after `indent`.
-fn paragraph(text: &str, indent: &str, width: usize) -> String {
+fn format_paragraph(text: &str, indent: &str, width: usize) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let lines = wrap(&text, width.saturating_sub(indent.len()).max(1)).into_iter().filter(|line| !line.is_empty());
     lines.map(|line| format!("{indent}{line}\n")).collect()
@@ -163,15 +166,15 @@ mod tests {
 
     #[test]
     fn paragraphs_are_wrapped_and_indented() {
-        assert_eq!(paragraph("", "  ", MAX_PARAGRAPH_WIDTH), "");
-        assert_eq!(paragraph("one\n  two", "  ", MAX_PARAGRAPH_WIDTH), "  one two\n");
-        let long = paragraph(&"word ".repeat(40), "   ", 80);
+        assert_eq!(format_paragraph("", "  ", MAX_PARAGRAPH_WIDTH), "");
+        assert_eq!(format_paragraph("one\n  two", "  ", MAX_PARAGRAPH_WIDTH), "  one two\n");
+        let long = format_paragraph(&"word ".repeat(40), "   ", 80);
         assert!(long.lines().all(|line| line.starts_with("   word") && line.len() <= 80), "{long}");
         assert_eq!(long.split_whitespace().count(), 40);
     }
 
     #[test]
-    fn a_long_line_is_cut() {
+    fn long_line_is_truncated() {
         let line = WatchedLine::parse(&"é".repeat(MAX_LOG_LINE_WIDTH + 1));
         assert_eq!(truncate_line(&line), format!("{}…", "é".repeat(MAX_LOG_LINE_WIDTH)));
     }

@@ -48,11 +48,13 @@ struct TemporaryCluster {
 impl ScenarioNodes {
     /// `size` own nodes with these settings; none of them runs yet.
     pub fn temporary(size: u64, settings: Vec<String>) -> Result<ScenarioNodes, Failure> {
-        let mut random = Random::from_os();
+        let mut rng = Random::from_os();
         let (reservation, cluster) =
-            (0..2 * PORT_BLOCKS).find_map(|_| reserve_port_block(&mut random, size)).ok_or_else(|| {
-                let last = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCKS as u16;
-                Failure::Failed(format!("no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last}"))
+            (0..2 * PORT_BLOCKS).find_map(|_| reserve_port_block(&mut rng, size)).ok_or_else(|| {
+                let last_port = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCKS as u16;
+                Failure::Failed(format!(
+                    "no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last_port}"
+                ))
             })?;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         let temporary = TemporaryCluster {
@@ -128,10 +130,10 @@ impl ScenarioNodes {
 }
 
 /// Free ports: this program holds the first, and the nodes get those after it.
-fn reserve_port_block(random: &mut Random, size: u64) -> Option<(TcpListener, Cluster)> {
-    let first = FIRST_PORT + PORTS_PER_BLOCK * random.below(PORT_BLOCKS) as u16;
-    let reservation = TcpListener::bind(("127.0.0.1", first)).ok()?;
-    let cluster = loopback_cluster(first + 1, size).ok()?;
+fn reserve_port_block(rng: &mut Random, size: u64) -> Option<(TcpListener, Cluster)> {
+    let first_port = FIRST_PORT + PORTS_PER_BLOCK * rng.below(PORT_BLOCKS) as u16;
+    let reservation = TcpListener::bind(("127.0.0.1", first_port)).ok()?;
+    let cluster = loopback_cluster(first_port + 1, size).ok()?;
     let is_free = cluster.members().all(|(_, address)| TcpListener::bind(address).is_ok());
     is_free.then_some((reservation, cluster))
 }

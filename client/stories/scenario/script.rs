@@ -22,8 +22,8 @@ pub struct Script {
 
 impl Script {
     pub fn read(name: &str, text: &str) -> Result<Script, String> {
-        let Story { mut lines, wrong } = Story::read(text);
-        if let Some(error) = wrong.or_else(|| play::story(text).wrong) {
+        let Story { mut lines, wrong: parse_error } = Story::read(text);
+        if let Some(error) = parse_error.or_else(|| play::story(text).wrong) {
             return Err(error);
         }
         let is_unsupported = |line: &&Line| match &line.says {
@@ -42,8 +42,8 @@ impl Script {
         });
         let (size, pre_vote) = lab.ok_or("a story must start with a lab command, like: lab 3")?;
         let mut description = String::new();
-        if let Some(Instruction::Words(words)) = lines.first().map(|line| &line.says) {
-            description = words.clone();
+        if let Some(Instruction::Words(comment)) = lines.first().map(|line| &line.says) {
+            description = comment.clone();
             lines.remove(0);
         }
         Ok(Script { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
@@ -55,15 +55,15 @@ impl Script {
 pub fn renumber(text: &str, base: EntryId) -> String {
     let mut previous = "";
     let words = text.split(' ').map(|token| {
-        let word = token.trim_matches(|letter: char| letter.is_ascii_punctuation() && letter != '"');
-        let new = match (std::mem::replace(&mut previous, token), number(word)) {
+        let word = token.trim_matches(|c: char| c.is_ascii_punctuation() && c != '"');
+        let renumbered = match (std::mem::replace(&mut previous, token), number(word)) {
             ("term" | "Term", Some(term)) => (base.term + term).to_string(),
             ("index" | "Index", Some(index)) => (base.index + index).to_string(),
             _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", base.term + term),
             _ if let Some(id) = real_id(word) => EntryId::new(base.index + id.index, base.term + id.term).to_string(),
             _ => return token.to_string(),
         };
-        token.replacen(word, &new, 1)
+        token.replacen(word, &renumbered, 1)
     });
     words.collect::<Vec<_>>().join(" ")
 }

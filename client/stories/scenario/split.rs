@@ -36,36 +36,37 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
     let split = SplitVote::choose(options, requested)?;
     let size = options.cluster.size();
     let Story { lines, .. } = Story::read(&split.story(size));
-    let (name, sentence) = ("split-vote".to_string(), String::new());
-    let script = Script { name, description: sentence, size, pre_vote: None, keeps_leader: true, lines };
+    let (name, description) = ("split-vote".to_string(), String::new());
+    let script = Script { name, description, size, pre_vote: None, keeps_leader: true, lines };
     let mut harness = Harness::new(ScenarioNodes::attach(options)?, narrator, HEARTBEAT_INTERVAL);
     let is_running =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
-    harness.dead = harness.running().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
+    harness.dead_nodes =
+        harness.running_nodes().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
     let result = Interpreter::play(&script, &mut harness);
     // The cluster must go on, even after a failure.
     let heal_result = harness.heal();
-    let failure = |error| match error {
+    let to_failure = |error| match error {
         PlayError::Violation(reason) => Failure::Failed(reason),
         PlayError::Failed(failure) => failure,
     };
     let term = result.map_err(|error| match error {
         PlayError::Violation(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
-            let start = options.runner().start_hint(&Vec::from_iter(harness.dead.keys().copied()));
-            Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start}"))
+            let start_hint = options.runner().start_hint(&Vec::from_iter(harness.dead_nodes.keys().copied()));
+            Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start_hint}"))
         }
-        error => failure(error),
+        error => to_failure(error),
     })? + 1;
     heal_result?;
-    let started = Instant::now();
+    let started_at = Instant::now();
     let elected = harness.wait_for("the next leader", &|harness| harness.leader().filter(|leader| leader.1 > term));
-    let (leader, next_term) = elected.map_err(failure)?;
+    let (leader, next_term) = elected.map_err(to_failure)?;
     // Released versions promise the wording of the last line to programs.
     harness.narrator.print(&format!(
         "\nSplit vote in term {term}: {} voted for themselves, and none got a majority.\n\
          {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
         join_nodes(&split.candidates),
-        started.elapsed().as_secs_f64()
+        started_at.elapsed().as_secs_f64()
     ))
 }
 
@@ -97,22 +98,22 @@ impl SplitVote {
     fn story(&self, size: u64) -> String {
         let (candidates, voters) = (&self.candidates, &self.voters);
         let others = [&candidates[..], voters].concat();
-        let link = |(from, to): (&NodeId, &NodeId)| format!("{}->{}", from.0, to.0);
-        let links = |from: &[NodeId], to: &[NodeId]| {
+        let format_link = |(from, to): (&NodeId, &NodeId)| format!("{}->{}", from.0, to.0);
+        let format_links = |from: &[NodeId], to: &[NodeId]| {
             let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (from, to)));
-            pairs.filter(|(from, to)| from != to).map(link).collect::<Vec<_>>().join(" ")
+            pairs.filter(|(from, to)| from != to).map(format_link).collect::<Vec<_>>().join(" ")
         };
         let mut lines = vec![format!("lab {size}")];
         lines.push("# The timers of all nodes are paused, and messages are delivered step by step.".to_string());
         if let Some(leader) = self.leader {
             lines.push(format!("# Next: the candidates' links to the leader, {leader}, are cut, so it cannot vote."));
-            lines.push(format!("cut {}", links(candidates, &[leader])));
+            lines.push(format!("cut {}", format_links(candidates, &[leader])));
         }
         lines.push("# Next: the candidates time out before any RequestVote arrives.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
         // First the pre-vote, then the vote. In both, each voter hears its own candidate first.
-        let preferred_links: Vec<String> = candidates.iter().cycle().zip(voters).map(link).collect();
-        let round = [preferred_links.join(" "), links(candidates, &others), links(&others, candidates)];
+        let preferred_links: Vec<String> = candidates.iter().cycle().zip(voters).map(format_link).collect();
+        let round = [preferred_links.join(" "), format_links(candidates, &others), format_links(&others, candidates)];
         let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
         lines.extend(steps.map(|links| format!("deliver {links}")));
         lines.extend(candidates.iter().map(|node| format!("see {}: t1 VOTE voted {node}", node.0)));
