@@ -11,10 +11,10 @@ use crate::net::status::untrusted_nodes;
 use crate::terminal::container::Runner;
 use crate::terminal::options::{Audience, Options};
 
-/// The nodes that have not answered. Any of them may also be running, and disconnected from the network.
+/// The nodes that have not replied. Any of them may in fact be running, but disconnected from the network.
 pub struct Unreachable {
     pub stopped: Vec<NodeId>,
-    /// The nodes that time out, as a paused one does.
+    /// The nodes whose requests timed out, which suggests that they are paused.
     silent: Vec<NodeId>,
 }
 
@@ -28,7 +28,7 @@ impl Unreachable {
         Unreachable { stopped, silent }
     }
 
-    /// Returns a sentence that says how to resume the silent nodes, if there are any.
+    /// Returns instructions for resuming the silent nodes, or `None` if there are none.
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
             Runner::Compose => runner.command("unpause", &self.silent),
@@ -37,15 +37,15 @@ impl Unreachable {
         Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.silent)?))
     }
 
-    /// Returns sentences that say how to bring all these nodes back, if there are any.
+    /// Returns instructions for starting or resuming all unreachable nodes, or `None` if there are none.
     fn hint(&self, runner: Runner) -> Option<String> {
         let start_hint = nodes_with_verb(&self.stopped)
             .map(|subject| format!("If {subject} stopped, {}", runner.start_hint(&self.stopped)));
         join_sentences([start_hint, self.unpause_hint(runner)])
     }
 
-    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a restore, starting a node with
-    /// an older copy can do harm (`client/docs/data.md`).
+    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a backup was restored, starting a
+    /// node that has an older copy of the data can be harmful (see `client/docs/data.md`).
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_be_restored = statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
         match may_be_restored && !self.stopped.is_empty() {
@@ -63,12 +63,13 @@ pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<
     sentences.into_iter().flatten().reduce(|first, second| format!("{first}. {second}"))
 }
 
-/// `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
+/// Formats the start of a sentence: `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
 pub fn nodes_with_verb(nodes: &[impl Display]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
 }
 
-/// Says which nodes cannot take full part in elections or commits because of their data, if there are any.
+/// Describes the nodes whose lost or conflicting data keeps them from fully participating in elections or commits.
+/// Returns `None` if there are none.
 pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
     let nodes_where = |has_problem: fn(&NodeStatus) -> bool| {
         statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
@@ -83,13 +84,14 @@ pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
     clauses.reduce(|first, second| format!("{first}, and {second}"))
 }
 
-/// The `help:` line for a cluster without a working leader. `statuses` are those of the nodes that have answered.
+/// Returns the `help:` line for a cluster without a working leader. `statuses` come from the nodes that have replied.
 pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&NodeStatus]) -> String {
     let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
     let general_help = "help: a majority of the nodes must be running and connected";
+    // The number of stopped nodes that must be started to get a majority.
     let missing_count = majority(size).saturating_sub(size - stopped.len());
     let start_hint = runner.start_hint(&stopped[..missing_count]);
-    // Removing faults can help only if a majority answers, and has its data.
+    // Removing injected faults can help only if a majority of the nodes is reachable and has not lost data.
     let damaged_count =
         untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
     let heal =

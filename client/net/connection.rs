@@ -13,22 +13,22 @@ use raft_lab::wire::lines::{Line, LineError, LineReader};
 use crate::net::stream::Stream;
 use crate::net::thread::start_thread;
 
-/// The shortest time-out of a socket: zero is not allowed.
+/// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
 
 pub struct Connection {
     lines: LineReader<Stream>,
-    /// What [`Connection::poll`] has not written yet.
+    /// The bytes that [`Connection::poll`] has not written yet.
     write_buf: VecDeque<u8>,
-    /// How many bytes of the next line the caller knows of.
+    /// The length of the incomplete next line at the last call of [`Connection::partial_line_grew`].
     partial_len: usize,
-    /// The limit within which it was opened. Short requests get the same.
+    /// The timeout for short requests. It equals the timeout that was passed to [`Connection::open`].
     pub request_timeout: Duration,
 }
 
 impl Connection {
-    /// Connects to `host:port`. The name is resolved again each time. The error does not name the address.
+    /// Connects to `host:port`, resolving the host name on every call. The error message does not include the address.
     pub fn open(address: &str, timeout: Duration) -> Result<Connection, NoAnswer> {
         let timeout = timeout.max(MIN_TIMEOUT);
         let deadline = Instant::now() + timeout;
@@ -42,7 +42,7 @@ impl Connection {
         Ok(Connection { lines, write_buf: VecDeque::new(), partial_len: 0, request_timeout: timeout })
     }
 
-    /// Sends requests; the answers come in the same order.
+    /// Sends requests. The replies arrive in the same order.
     pub fn send<'a>(&mut self, requests: impl IntoIterator<Item = &'a Request>) -> Result<(), NoAnswer> {
         self.send_lines(&encode(requests))
     }
@@ -51,8 +51,8 @@ impl Connection {
         self.lines.stream().write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
     }
 
-    /// Sends requests, and waits a moment for the next line of an answer. A node that reads slowly is no error here:
-    /// the next call sends the rest.
+    /// Sends requests, and waits up to `timeout` for the next reply line. A partial write is not an error: the next
+    /// call sends the rest.
     pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
         self.write_buf.extend(encode(requests).as_bytes());
         if !self.write_buf.is_empty() {
@@ -68,12 +68,12 @@ impl Connection {
         self.receive_line(timeout)?.map(decode).transpose()
     }
 
-    /// The next line of an answer.
+    /// Receives and decodes the next reply line. A timeout is an error.
     pub fn receive(&mut self, timeout: Duration) -> Result<Answer, NoAnswer> {
         decode(self.receive_line(timeout)?.ok_or(Why::Silent)?)
     }
 
-    /// The next line as it came; `None` if the node is silent for this time.
+    /// Receives the next line without decoding it. Returns `None` on timeout.
     pub fn receive_line(&mut self, timeout: Duration) -> Result<Option<&str>, NoAnswer> {
         self.lines.stream().set_read_timeout(timeout);
         let error = match self.lines.read() {
@@ -88,35 +88,36 @@ impl Connection {
         if error.why == Why::Silent { Ok(None) } else { Err(error) }
     }
 
-    /// Whether the next answer is there already.
+    /// Returns true if a complete line is already buffered.
     pub fn has_line(&mut self) -> bool {
         self.lines.has_line()
     }
 
-    /// Has the next line grown since the last call?
+    /// Returns true if more bytes of the incomplete next line have arrived since the last call.
     pub fn partial_line_grew(&mut self) -> bool {
         std::mem::replace(&mut self.partial_len, self.lines.buffered().len()) < self.partial_len
     }
 
-    /// Call this before a new request: is the connection still open, and is nothing left to read? If not, the request
-    /// would get no answer, or that of another request.
+    /// Returns true if the connection is open and has no unread data. Check this before sending a new request, which
+    /// would otherwise get no reply, or the reply to an earlier request.
     pub fn is_idle(&mut self) -> bool {
         self.lines.stream().is_idle() && !self.has_line()
     }
 
-    /// One request, one line of answer.
+    /// Sends one request, and receives its single-line reply.
     pub fn request(&mut self, request: &Request, timeout: Duration) -> Result<Answer, NoAnswer> {
         self.send([request])?;
         self.receive(timeout)
     }
 }
 
-/// Tries the IPv4 addresses first. By default a node listens only there, and Windows takes 2 s to refuse a connection.
+/// Connects to the first reachable address. Tries IPv4 first, because by default a node listens only on IPv4, and
+/// Windows takes 2 s to refuse a connection.
 fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, NoAnswer> {
     addresses.sort_by_key(SocketAddr::is_ipv6);
     let mut errors = Vec::new();
     for address in &addresses {
-        // A remote address may never answer, so it gets only its share of the time.
+        // A remote address may never respond, so the remaining time is divided among the remaining addresses.
         let share_count = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
         let timeout = deadline.saturating_duration_since(Instant::now()) / share_count as u32;
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
@@ -124,7 +125,7 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
             Err(error) => errors.push(classify_error(&error)),
         }
     }
-    // A refusal says the most: the host is reachable, and the node is not running.
+    // Prefer "connection refused", the most informative error: the host is reachable, but the node is not running.
     Err(errors.into_iter().min_by_key(|error| error.why != Why::Refused).unwrap_or(Why::NoSuchName.into()))
 }
 
@@ -152,17 +153,18 @@ fn classify_error(error: &io::Error) -> NoAnswer {
     }
 }
 
-/// Resolves the name in a thread, since the system's resolver has no time-out. The thread may go on for some seconds.
+/// Resolves the address in a separate thread, because the system resolver has no timeout. The thread may outlive this
+/// call by several seconds.
 fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer> {
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
     let (sender, receiver) = channel();
     let name = address.to_string();
-    // If sending fails, the answer came too late.
+    // The send fails only if this function has already timed out.
     start_thread("resolve", move || sender.send(name.to_socket_addrs().map(Iterator::collect)))
         .map_err(|failure| failure.message().to_string())?;
-    // Docker passes the name of a stopped container on to the host's name server, which may not answer.
+    // Docker forwards the lookup of a stopped container's name to the host's name server, which may not respond.
     let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
     receiver.recv_timeout(timeout).or(Err(NoAnswer { why: Why::NoSuchName, words }))?.or(Err(Why::NoSuchName.into()))
 }

@@ -12,9 +12,9 @@ use crate::terminal::output::Failure;
 use crate::terminal::screen::in_background;
 
 pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
-/// The longest command, in bytes.
+/// The maximum length of a command.
 const MAX_COMMAND_BYTES: u64 = 1000;
-/// How often the terminal is read.
+/// The interval between non-blocking reads of the terminal.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -22,15 +22,15 @@ pub enum ConsoleCommand {
     Stop(NodeId),
     Start(NodeId),
     Help,
-    /// Enter alone.
+    /// An empty line.
     Empty,
     Quit,
     Invalid(String),
-    /// The console is closed.
+    /// Standard input was closed.
     Eof,
 }
 
-/// Reads commands from standard input in a thread, and calls `on_command` for each until it returns false.
+/// Spawns a thread that reads commands from standard input, and calls `on_command` for each until it returns false.
 pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
     start_thread("console", move || {
         let mut input: Box<dyn BufRead> = match Terminal::open() {
@@ -49,16 +49,16 @@ pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> R
     .map(drop)
 }
 
-/// The terminal, which is read only while this program is its foreground job. In the background, as after Ctrl-Z and
-/// `bg`, a read would stop the program and its nodes (SIGTTIN). Only Linux tells which job has the terminal. On macOS
-/// this program stops until `fg`.
+/// A reader that reads the terminal only while this program is the foreground job. In the background, for example after
+/// Ctrl-Z and `bg`, a read would suspend the program and its nodes (SIGTTIN). The foreground job is detected only on
+/// Linux. On macOS, the program is suspended until `fg`.
 struct Terminal(File);
 
 impl Terminal {
-    /// `None` if standard input is no terminal.
+    /// Returns `None` if standard input is not a terminal.
     fn open() -> Option<Terminal> {
         let mut options = File::options();
-        // O_NONBLOCK: a read that waits would not notice that the program goes into the background.
+        // O_NONBLOCK: during a blocking read, the program could not detect that it was moved to the background.
         #[cfg(target_os = "linux")]
         std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, 0o4000);
         let terminal = io::stdin().is_terminal().then(|| options.read(true).open("/dev/tty"));

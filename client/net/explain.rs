@@ -1,4 +1,5 @@
-//! Formats the messages that explain why a request is still pending or has failed.
+//! Formats the messages that explain why a request is still pending or has failed. They are derived from a [`Route`],
+//! which selects the node for a request and records the result of contacting each address (endpoint).
 
 use raft_lab::session::endpoints::{Endpoint, Whom};
 use raft_lab::session::no_answer::{NoAnswer, Why};
@@ -11,7 +12,7 @@ use crate::terminal::options::{Audience, Options};
 
 const NOT_FOUND: &str = "not found at any address of the cluster";
 
-/// What the client waits for, and which nodes are unreachable.
+/// Describes the reason for the current wait, and lists the unreachable nodes.
 pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     let stopped = unreachable_nodes(route, cluster).into_iter().filter(|(.., kind)| kind.is_stopped());
     let stopped: Vec<_> =
@@ -30,8 +31,8 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     nodes_with_verb(&stopped).map_or(reason.to_string(), |subject| format!("{reason}; {subject} unreachable"))
 }
 
-/// Each address that has not answered, with its node and the kind of error. The node is unknown if the user's list is
-/// not in the order of the nodes.
+/// Returns the node id, address and error kind of each endpoint that has not replied. The node id is `None` if the
+/// user's address list is not ordered by node id.
 fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, Why)> {
     let members = || cluster.members().zip(&route.endpoints().all);
     let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|actual| actual == node));
@@ -42,7 +43,7 @@ fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Opti
         .collect()
 }
 
-/// The error if the connected node has refused a request, and every other node would do the same.
+/// Formats the error for a request that the connected node has rejected, and that any other node would also reject.
 pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
     format!(
         "{} {reason}",
@@ -50,7 +51,7 @@ pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
     )
 }
 
-/// The error after the time-out: what has happened at each address, and the fix.
+/// Formats the error for a request that has timed out. It lists the problem at each address, and suggests a fix.
 pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     if let (Whom::One(node), false) = (route.whom, route.retries) {
         return node_down_error(route, node, options);
@@ -59,7 +60,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         Audience::Terminal => ("\n  ", "\n"),
         Audience::Http => ("; ", "; "),
     };
-    // A client of the HTTP service cannot pass options.
+    // An HTTP client cannot pass command-line options.
     let (node_flag, timeout_hint) = match options.audience {
         Audience::Terminal => ("--node", "Increase --timeout"),
         Audience::Http => ("only=node", "Try again"),
@@ -120,7 +121,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     format!("{outcome} within {} s{problem_list}{help_separator}{help}", options.timeout.as_secs_f64())
 }
 
-/// Why the only node that may answer did not.
+/// Formats the error for a request that only `node` may serve, and that is not retried.
 fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
     match route.endpoints().possible_endpoints(node).first() {
         Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => {
@@ -131,7 +132,7 @@ fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> Stri
     }
 }
 
-/// `node_2 at 127.0.0.1:26002`, or the address alone while it is not known which node is there.
+/// Returns a label such as `node_2 at 127.0.0.1:26002`, or only the address if the node id is unknown.
 fn endpoint_label(node: Option<NodeId>, address: &str) -> String {
     node.map_or_else(|| address.to_string(), |node| format!("{node} at {address}"))
 }
@@ -143,7 +144,7 @@ fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
     }
 }
 
-/// Why this endpoint has not served the request.
+/// Returns the reason why this endpoint has not served the request.
 fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     let is_connected =
         route.address() == Some(&endpoint.address) && !endpoint.has_failed() && !route.is_busy_leader(endpoint);
@@ -173,7 +174,7 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     NoAnswer { words: message, ..problem }
 }
 
-/// Does a node run that could not serve the local read?
+/// Returns true if a node is running, but could not serve the read from its local copy.
 fn is_not_ready<C>(route: &Route<C>) -> bool {
     let is_skipped = |endpoint| route.whom == Whom::Anybody && has_conflicting_log(endpoint);
     relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
@@ -187,7 +188,7 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
     endpoint.status().is_some_and(|status| status.has_conflicting_log())
 }
 
-/// Has a leader left the request without an answer?
+/// Returns true if a leader has left the request unanswered.
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == Why::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)

@@ -1,4 +1,4 @@
-//! Parses node lists and partitions from the command line, and sends faults to nodes.
+//! Parses node lists and network partitions from the command line, and injects faults into nodes.
 
 use std::collections::BTreeSet;
 use std::thread::JoinHandle;
@@ -13,18 +13,18 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
 use crate::terminal::output::Failure;
 
-/// The node with this name: `2` or `node_2`.
+/// Parses a node name: `2` or `node_2`. `command` is the prefix of the error message.
 pub fn parse_node(options: &Options, command: &str, word: &str) -> Result<NodeId, Failure> {
     let number = word.strip_prefix("node_").unwrap_or(word);
     parse_integer(command, number, 1, options.cluster.size()).map(NodeId)
 }
 
-/// `node_1, node_2`
+/// Formats a list such as `node_1, node_2`.
 pub fn join_nodes(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The nodes in each of these words, like `1,2`. No node may be named twice.
+/// Parses each word as a comma-separated group of nodes, such as `1,2`. Fails if any node appears twice.
 pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
     let parse_group = |word: &String| word.split(',').map(|name| parse_node(options, command, name)).collect();
     let groups: Vec<Vec<NodeId>> = words.iter().map(parse_group).collect::<Result<_, _>>()?;
@@ -35,7 +35,7 @@ pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Resul
     }
 }
 
-/// The parts of a partition: those that the user has named, and all other nodes as one more part.
+/// Parses the groups of a partition. All nodes that are not listed form one additional group.
 pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
     let mut groups = parse_groups(options, "partition", words)?;
     let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
@@ -48,7 +48,7 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
     Ok(groups)
 }
 
-/// The faults for each node, so that it hears only its own part.
+/// Returns, for each node, the faults that cut it off from all other groups. They replace any earlier faults.
 pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
     let mut faults_by_node = Vec::new();
     for group in groups {
@@ -61,10 +61,10 @@ pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
     faults_by_node
 }
 
-/// Whether each node has carried out its faults.
+/// The result of injecting faults, for each node.
 pub type FaultResults = Vec<(NodeId, Result<(), NoAnswer>)>;
 
-/// Sends faults to several nodes at the same time. Each node gets its own ones in their order.
+/// Sends faults to several nodes in parallel. Each node receives its faults in the given order.
 pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
     let threads = faults.iter().cloned().map(|(node, faults)| {
         let options = options.clone();
@@ -77,11 +77,11 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
     threads.collect::<Vec<_>>().into_iter().map(|(node, thread)| (node, join(thread))).collect()
 }
 
-/// Sends each fault once the one before it is in force.
+/// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
     let PolledNode { status, connection, .. } = find(options, node)?;
     let mut connection = status.and(connection.ok_or(Why::Closed.into()))?;
-    // The node runs, but it takes a fault only after its sync.
+    // Use the full timeout: the node applies a fault only after its current disk sync.
     faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),
         Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
@@ -89,7 +89,7 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
     })
 }
 
-/// Ends all faults of links and timers, at all nodes.
+/// Removes all link and timer faults from all nodes.
 pub fn heal(options: &Options) -> FaultResults {
     let faults: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
     send_faults(options, &faults)
@@ -109,6 +109,7 @@ mod tests {
         Options { cluster, timeout: Duration::from_secs(1), audience: Audience::Http }
     }
 
+    /// Parses a partition of five nodes, and formats its groups separated by `|`.
     fn format_groups(words: &[&str]) -> Result<String, String> {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
         match parse_partition(&options(5), &words) {

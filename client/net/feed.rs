@@ -1,4 +1,7 @@
 //! Streams live log output from several nodes, using one thread and one connection per node.
+//!
+//! A node's *backlog* is its buffer of recent log lines, which it sends at the start of each connection. A *mark* is
+//! the line number and checksum at the end of a log line.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
@@ -19,33 +22,35 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::Failure;
 
-/// How long to wait before the next attempt at a lost node.
+/// The delay before reconnecting to an unreachable node.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// How long a node may be silent before it is connected again: a pulled cable ends no connection.
+/// The client reconnects if a node sends nothing for this long, because a network failure does not close a connection.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Lines that arrive within this time are sorted together: a cause and its effect are a few milliseconds apart.
+/// A batch ends when no item arrives for this long. Related lines from different nodes arrive a few milliseconds apart,
+/// so they are sorted in the same batch.
 const BATCH_INTERVAL: Duration = Duration::from_millis(30);
-/// The most items of one batch, and the longest time to gather them.
+/// A batch also ends once it has this many items, or after [`MAX_BATCH_TIME`].
 pub const MAX_BATCH_LEN: usize = 10_000;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 
-/// What the feed says about a node. With `String` as `L`, the lines are not parsed.
+/// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
     Line(NodeId, L),
-    /// What a node had printed before the feed began, unless the caller gets these lines as [`FeedItem::Line`].
+    /// The lines that a node logged before the first connection. With `send_backlog`, they are sent as
+    /// [`FeedItem::Line`] instead.
     Backlog(Vec<String>),
-    /// The client is connected to it. The lines that the node remembered were sent before this.
+    /// The client has connected to the node. The node's backlog precedes this item.
     Connected(NodeId),
-    /// The client is not connected to it, and why. Lines may be missing until it is found again.
+    /// The client has no connection to the node. Contains the error. Lines may be lost until the client reconnects.
     Disconnected(NodeId, NoAnswer),
-    /// The process with this number has ended: both its outputs are closed. Only the program that started the node
-    /// knows.
+    /// The node's process has exited: its standard output and standard error are closed. Contains the process id. Sent
+    /// only for child processes of this program.
     Exited(NodeId, u32),
 }
 
-/// Starts one thread per node, which sends the node's log lines to `sender`. With `send_backlog`, it starts with the older
-/// lines that the node has buffered. A thread exits when it sends an item after the receiver was dropped. It sends
-/// nothing while its node is unreachable, so it keeps running in that case.
+/// Spawns one thread per node, which sends the node's log lines to `sender`, starting with the backlog if
+/// `send_backlog` is set. A thread exits when a send fails because the receiver was dropped. It sends nothing while its
+/// node is unreachable, so it keeps running in that case.
 pub fn watch<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
     send_backlog: bool,
@@ -64,28 +69,27 @@ pub fn watch_node(node: NodeId, address: &str, send_backlog: bool, sender: &Sync
 }
 
 struct Watcher {
-    /// Its number in the user's list, until the node itself says which one it is.
+    /// The node id. Initially it comes from the user's address list, and later from the node's reply.
     node: NodeId,
-    /// The node that has answered last at this address.
+    /// The node id in the most recent reply from this address.
     last_responder: NodeId,
     address: String,
-    /// Whether to send the lines that it printed before the connection.
+    /// Whether to send the backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
     send_backlog: bool,
-    /// The last line that it sent, and when.
+    /// The most recent line from the node. It identifies the new part of the backlog after a reconnect.
     last_line: String,
     last_line_at: Instant,
     idle_timeout: Duration,
-    /// How long the last attempt to connect took.
+    /// The duration of the last connection attempt.
     connect_time: Duration,
-    /// What the feed has said about the connection last: `true` for [`FeedItem::Disconnected`], `false` for
-    /// [`FeedItem::Connected`].
+    /// The last connection state that was sent: `true` for [`FeedItem::Disconnected`], `false` for
+    /// [`FeedItem::Connected`], and `None` before either.
     is_disconnected: Option<bool>,
 }
 
-/// Why the feed of a node stops.
+/// The reason why streaming from a node has stopped.
 enum StopReason {
     Disconnected(NoAnswer),
-    /// Nobody receives its items any more.
     ReceiverDropped,
 }
 
@@ -114,7 +118,7 @@ impl Watcher {
     fn watch(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) {
         loop {
             match self.stream_lines(sender) {
-                // It was silent: the next connection shows whether it is lost.
+                // The connection was idle, or the node id has changed. Reconnect immediately.
                 Ok(()) => {}
                 Err(StopReason::Disconnected(error)) => {
                     if self.is_disconnected.replace(true) != Some(true)
@@ -129,15 +133,15 @@ impl Watcher {
         }
     }
 
-    /// Sends the node's lines until it is silent, or an error stops that.
+    /// Connects to the node, and forwards its lines until the connection is idle for too long or an error occurs.
     fn stream_lines(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) -> Result<(), StopReason> {
         let started_at = Instant::now();
         let subscription = self.subscribe(next_attempt_timeout(self.connect_time).min(DEFAULT_TIMEOUT));
         self.connect_time = started_at.elapsed();
         let (mut connection, response) = subscription?;
         let backlog_len = match response {
-            // Docker may give the address to another node while the client connects. So this believes a new name only
-            // when it comes twice.
+            // Docker may reassign the address to another node while the client connects. A new node id is therefore
+            // accepted only if two consecutive connections report it.
             Answer::Watching { node, .. } if ![self.node, self.last_responder].contains(&node) => {
                 self.last_responder = node;
                 return Ok(());
@@ -158,12 +162,12 @@ impl Watcher {
             );
         }
         if !self.send_backlog {
-            // After a lost connection the last of these older lines shows which lines are new.
+            // After a reconnect, only the lines that follow this one are new.
             self.last_line = lines.last().cloned().unwrap_or_default();
             self.send_backlog = true;
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // If the connection was lost, but the node went on, the first of these lines were sent already.
+        // If the node kept running while it was disconnected, the start of the backlog has already been sent.
         let already_sent = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
         for line in lines.drain(already_sent..) {
             self.forward_line(line, sender)?;
@@ -171,25 +175,27 @@ impl Watcher {
         if self.is_disconnected.replace(false) != Some(false) {
             sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // A node without a majority may be silent for minutes. So the time-out grows: it is at least the time since the
-        // node's last line.
+        // A node without a majority may log nothing for minutes. The timeout therefore grows: it is at least the time
+        // since the node's last line.
         while let Some(line) = connection.receive_line(self.idle_timeout.max(self.last_line_at.elapsed()))? {
             self.forward_line(line.to_string(), sender)?;
         }
         Ok(())
     }
 
-    /// Asks for the older lines, and for marks. A node of an older version refuses that and closes the connection: the
-    /// second release has no marks, and the first has no older lines either.
+    /// Connects, and requests the log stream with the backlog (`past`) and marks. An older node rejects options that it
+    /// does not support and closes the connection, so this retries with fewer: the second release has no marks, and the
+    /// first has no backlog either.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
         let (mut past, mut marks) = (true, true);
         loop {
             let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
-                // The node may start only now: then its first lines are new, too.
+                // The node may not have started yet. In that case, its whole backlog will be new.
                 (self.send_backlog, self.last_responder) = (true, self.node);
                 error.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
+                // The first retry omits the marks, and the second also omits the backlog.
                 Answer::Error { code: ErrorCode::BadRequest, .. } if past => (past, marks) = (marks, false),
                 response => return Ok((connection, response)),
             }
@@ -212,8 +218,8 @@ impl Watcher {
     }
 }
 
-/// Waits for an item, at most this long, and takes all that follow until a pause. An empty list: none came in time.
-/// `None`: all senders are gone.
+/// Waits up to `timeout` for an item, and then collects items until there is a pause. Returns an empty batch on
+/// timeout, and `None` if all senders were dropped.
 pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec<T>> {
     let first = match receiver.recv_timeout(timeout) {
         Ok(first) => first,
@@ -233,10 +239,10 @@ pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec
     Some(batch)
 }
 
-/// One line of a node's log.
+/// One line of a node's log output, and the event parsed from it.
 pub struct WatchedLine {
     text: String,
-    /// `None` if the line is no event that this program knows: the text of a panic, or a line of a newer node.
+    /// `None` if the line cannot be parsed, such as a panic message or a line from a newer version of the node.
     event: Option<Arc<Event>>,
 }
 
@@ -254,7 +260,7 @@ pub fn parse_sorted<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<Watched
 }
 
 impl WatchedLine {
-    /// The line of an event, with its mark or without.
+    /// Creates a line from an already parsed event. `text` may include the mark.
     pub fn new(text: &str, event: Event) -> WatchedLine {
         WatchedLine { text: text.to_string(), event: Some(Arc::new(event)) }
     }
@@ -266,7 +272,7 @@ impl WatchedLine {
         }
     }
 
-    /// The line as it came, with its mark, and without its end.
+    /// Returns the text of the line, including its mark but not its newline.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -275,7 +281,7 @@ impl WatchedLine {
         self.event.as_deref()
     }
 
-    /// The same for a caller that keeps the event.
+    /// Like [`WatchedLine::event`], but returns the `Arc`, so that the caller can keep the event.
     pub fn shared_event(&self) -> Option<&Arc<Event>> {
         self.event.as_ref()
     }
@@ -288,7 +294,7 @@ impl WatchedLine {
         self.text.truncate(Mark::strip(&self.text).len());
     }
 
-    /// Appends the line and a line break.
+    /// Appends the line and a newline to `output`.
     pub fn write_to(&self, output: &mut String, colors: bool) {
         match &self.event {
             Some(event) if colors => paint::push_line(output, event, &self.text),
@@ -316,12 +322,13 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
             let mut open_streams = Vec::new();
+            // One tuple per connection: the backlog length, the heartbeat lines to send, and a final error.
             for (past, lines, suffix) in [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")] {
                 let mut stream = listener.accept().unwrap().0;
                 let lines: String = lines.map(heartbeat).collect();
                 let text = format!("ok watching node_2 past={past}\n{lines}{suffix}");
                 stream.write_all(text.as_bytes()).unwrap();
-                // As with a pulled cable, the connection stays open and silent.
+                // Simulate a network failure: the connection stays open, but no more data arrives.
                 open_streams.push(stream);
             }
             drop(listener);
@@ -330,7 +337,11 @@ mod tests {
         let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);
         thread::spawn(move || Watcher::new(NodeId(2), &address, false, idle_timeout).watch(&sender));
-        let next_item = || match items.recv_timeout(Duration::from_secs(30)).expect("it waits for a silent node") {
+        let next_item = || match items
+            .recv_timeout(Duration::from_secs(30))
+            .expect("the watcher must reconnect to a silent node")
+        {
+            // Keep only the timestamp.
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
             FeedItem::Connected(node) => format!("{node} is found"),
             FeedItem::Disconnected(node, error) => format!("{node} is lost: {}", &error[..10]),
@@ -352,9 +363,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
+            // The node id that each successive connection reports.
             for node in [3, 1, 2, 2] {
                 let mut stream = listener.accept().unwrap().0;
-                // If the question is left unread, the answer may be lost.
+                // Closing a socket with an unread request resets the connection, which may discard the reply.
                 BufReader::new(&stream).read_line(&mut String::new()).unwrap();
                 stream.write_all(format!("ok watching node_{node} past=1\nof node_{node}\n").as_bytes()).unwrap();
             }
@@ -371,13 +383,13 @@ mod tests {
     #[test]
     fn late_starting_node_is_streamed_from_first_line() {
         let (sender, items) = sync_channel::<FeedItem>(10);
-        // Nobody listens at port 1.
+        // Nothing listens on port 1.
         let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", false, IDLE_TIMEOUT);
         assert!(matches!(watcher.stream_lines(&sender), Err(StopReason::Disconnected(_))));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         watcher.address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || watcher.watch(&sender));
-        let next_item = || items.recv_timeout(Duration::from_secs(30)).expect("it is tried again");
+        let next_item = || items.recv_timeout(Duration::from_secs(30)).expect("the watcher must retry the connection");
         let mut stream = listener.accept().unwrap().0;
         stream.write_all(b"ok watching node_1 past=1\nits first line\n").unwrap();
         assert!(matches!(next_item(), FeedItem::Line(_, line) if line.text() == "its first line"));

@@ -1,5 +1,8 @@
 //! A cluster connection that finds the leader and follows leader changes. [`Route`] makes all decisions; this module
 //! provides the sockets, threads and clock.
+//!
+//! A *probe* connects to one address and requests the node's status. An [`Exchange`] is one client operation: it
+//! produces the requests and interprets the replies.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -19,34 +22,34 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, report};
 
-/// After this time the client says that it waits. Otherwise the program would seem to hang.
+/// After this delay, the client prints the reason for the wait. Otherwise the program would appear to hang.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
-/// The client names a reason for waiting only after it has held for this long. At the end of an election, for example,
-/// the new leader has "not answered yet" for a moment.
+/// A wait reason is printed only after it has been unchanged for this long. This hides transient reasons, such as "no
+/// answer yet from the leader" at the end of an election.
 const DEBOUNCE: Duration = Duration::from_millis(400);
-/// A thread cannot wait for a socket and a channel at once. While it waits for an answer, it looks for the results of
-/// probes this often.
+/// A thread cannot block on a socket and a channel at the same time. While it waits for a reply, it checks for probe
+/// results at this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const MAY_COMMIT_WARNING: &str = "the request may still be committed, even if you interrupt now";
 
 type ProbeResult = (Probe, Result<Probed<Connection>, NoAnswer>);
 
-/// A connection to the node that can serve the requests: the leader, or the node that the user named.
+/// A connection to the node that can serve the requests: the leader, or the node that the user has selected.
 pub struct ClusterConnection {
     pub options: Options,
     pub route: Route<Connection>,
-    /// Time zero of the route.
+    /// The times passed to `route` are relative to this instant.
     created_at: Instant,
-    /// The threads of the probes send their results through this channel.
+    /// The probe threads send their results through this channel.
     probe_channel: (Sender<ProbeResult>, Receiver<ProbeResult>),
-    /// What the client has said while it waits for the present request.
+    /// The progress messages that have been printed for the current request.
     printed_messages: BTreeSet<String>,
-    /// What it waits for, and since when.
+    /// The current reason for the wait, and the time at which it first applied.
     wait_reason: (String, Duration),
-    /// It does not say what it waits for.
+    /// If set, no progress messages are printed.
     pub is_quiet: bool,
-    /// It never gives up.
+    /// If set, requests never time out.
     pub retries_forever: bool,
 }
 
@@ -73,7 +76,7 @@ impl ClusterConnection {
         now
     }
 
-    /// Has the connected node answered a moment ago?
+    /// Returns true if the client is connected, and the node has sent data recently.
     pub fn is_answering(&self) -> bool {
         self.route.is_answering(self.created_at.elapsed())
     }
@@ -88,8 +91,8 @@ impl ClusterConnection {
         self.route.on_probe_result(now, &probe, result);
     }
 
-    /// A new request begins. If the node has closed the connection since the last one, this drops it: after a request
-    /// on a dead connection nobody knows whether the node has taken it.
+    /// Prepares for a new request. Drops the connection if the node has closed it since the last request: after sending
+    /// on a closed connection, the client could not tell whether the node had received the request.
     pub fn begin_request(&mut self) {
         if self.route.connection().is_some_and(|connection| !connection.is_idle()) {
             self.disconnect(Why::Closed.into());
@@ -100,13 +103,14 @@ impl ClusterConnection {
     pub fn restart_timeout(&mut self) {
         let now = self.now();
         self.route.begin(now);
-        // This closes the connections of late probes. An idle client in a pool would keep them.
+        // Replacing the channel closes the connections of late probe results, which an idle pooled client would
+        // otherwise keep open.
         self.probe_channel = channel();
         self.printed_messages.clear();
         self.wait_reason.0.clear();
     }
 
-    /// Runs the exchange until it has an outcome. An error: the time is up, or every node would refuse it.
+    /// Runs the exchange until it has an outcome. Fails on timeout, or if every node would reject the request.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         loop {
             while let Ok(result) = self.probe_channel.1.try_recv() {
@@ -140,7 +144,7 @@ impl ClusterConnection {
         }
     }
 
-    /// The next outcome, if its answer has arrived already.
+    /// Returns the next outcome if its reply has already arrived. Does not wait.
     pub fn try_receive<E: Exchange>(&mut self, exchange: &mut E) -> Result<Option<E::Outcome>, Failure> {
         let Some(connection) = self.route.connection() else { return Ok(None) };
         let received = if connection.has_line() { connection.receive(POLL_INTERVAL).map(Some) } else { Ok(None) };
@@ -165,7 +169,7 @@ impl ClusterConnection {
         Ok(None)
     }
 
-    /// Starts a probe in a thread of its own. Nobody waits for that thread if its result comes too late.
+    /// Runs the probe in a detached thread, or in the current thread if spawning fails.
     fn start_probe(&mut self, probe: Probe) {
         let (sender, thread_probe) = (self.probe_channel.0.clone(), probe.clone());
         if start_thread("probe", move || _ = sender.send((thread_probe.clone(), run_probe(&thread_probe)))).is_err() {
@@ -174,7 +178,8 @@ impl ClusterConnection {
         }
     }
 
-    /// Says what the client waits for, and what it means to end the program now. Each message comes once.
+    /// Prints the reason for the wait, and warns if the request may still be committed after an interruption. Each
+    /// message is printed at most once per request.
     fn report_waiting(&mut self, exchange: &impl Exchange) {
         let now = self.now();
         let waited = self.route.waited(now);
@@ -200,7 +205,7 @@ impl ClusterConnection {
         }
     }
 
-    /// Waits until a node says that it leads.
+    /// Waits until a node reports that it is the leader, and returns its status.
     pub fn leader_status(&mut self) -> Result<NodeStatus, Failure> {
         let is_leader = |answer: &Answer| matches!(answer, Answer::Status(status) if status.leads());
         match self.run(&mut Question::new(Request::Status, is_leader))?.end {
@@ -225,7 +230,7 @@ fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
     match probed.connection.request(&Request::Disk, probe.timeout()) {
         Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
         Err(error) if error.why == Why::Silent => Err(error),
-        // An older node does not know the request, and closes the connection.
+        // An older node does not support the `disk` request and closes the connection, so reconnect.
         _ => open(),
     }
 }

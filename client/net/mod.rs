@@ -1,7 +1,7 @@
 //! Sends requests to nodes, reads their log output, and runs them as local processes.
 //!
 //! - Requests: `connection` connects to one node, over a `stream` with timeouts. `leader` finds the leader using
-//!   `raft_lab::session`, `explain` formats its progress and error messages, and `advice` suggests a fix. `writer`
+//!   `raft_lab::session`, `explain` formats the progress and error messages, and `advice` suggests a fix. `writer`
 //!   performs exactly-once writes. `pages` reads paginated responses. `status` polls all nodes, and `faults` injects
 //!   and removes faults.
 //! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.

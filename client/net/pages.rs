@@ -21,7 +21,7 @@ use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, election_timeout};
 use crate::terminal::options::{Arguments, Audience, Options};
 use crate::terminal::output::{Failure, print, report};
 
-/// The part of a command's help about `--stale` and `--node`. (A macro, because `concat!` takes no constant.)
+/// The help text for `--stale` and `--node`. It is a macro because `concat!` does not accept constants.
 macro_rules! local_read_help {
     () => {
         "  --stale        Read any node's local copy. This works without a majority, but
@@ -34,23 +34,23 @@ pub(crate) use local_read_help;
 
 pub struct PageReader {
     source: ClusterConnection,
-    /// The pages come from a node's own copy, not from the leader.
+    /// If set, reads are served from a node's local copy instead of by the leader.
     pub local: bool,
-    /// Standard error has said that it is this node's copy.
+    /// The node that was last named on standard error as the source of the local reads.
     reported_node: Option<NodeId>,
-    /// It reads until Ctrl-C, from whichever node has news.
+    /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
     is_following: bool,
 }
 
-/// Strings or keys in their order, and the last line of the answer. That is either the end of the page or an error.
+/// One page of a response: its items (strings or keys) in order, and its last line, an end marker or an error.
 pub struct Page {
     pub items: Vec<Answer>,
     pub end: Answer,
-    /// The size of the items. Each also counts some bytes of overhead, for a million empty strings take memory too.
+    /// The size of the items, plus a fixed overhead per item, because empty strings also use memory.
     pub bytes: usize,
 }
 
-/// No limit for [`PageReader::list`] and [`PageReader::keys`]: all lists of a cluster together have fewer bytes.
+/// A `max_bytes` value for [`PageReader::list`] and [`PageReader::keys`] that exceeds the capacity of the store.
 pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
 impl From<question::Page> for Page {
@@ -72,7 +72,7 @@ impl Page {
         }
     }
 
-    /// A line for each item: `2@1 "SET 5"`, or `"a" values=3`.
+    /// Formats one line per item: `2@1 "SET 5"` for a log entry (index@term), or `"a" values=3` for a key.
     pub fn lines(&self) -> Vec<String> {
         let line = |item: &Answer| match item {
             Answer::Key { key, values } => format!("{} values={values}", quote(key)),
@@ -85,17 +85,17 @@ impl Page {
         print(&self.lines().into_iter().map(|line| line + "\n").collect::<String>())
     }
 
-    /// Prints the strings alone: `"cat"`.
+    /// Prints each item as a quoted string on its own line, such as `"cat"`.
     pub fn print_strings(&self) -> Result<(), Failure> {
         print(&self.strings().map(|text| quote(text) + "\n").collect::<String>())
     }
 
-    /// The strings, or the keys.
+    /// Returns the text of each item.
     pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
         self.items.iter().filter_map(string)
     }
 
-    /// Adds the page that follows.
+    /// Appends the next page to this one.
     fn extend(&mut self, next: Page) {
         self.items.extend(next.items);
         self.end = next.end;
@@ -104,7 +104,7 @@ impl Page {
 }
 
 impl PageReader {
-    /// From the leader, or as `--stale` and `--node` say.
+    /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
         let target = match options.node(arguments)? {
             Some(node) => Whom::One(node),
@@ -117,24 +117,24 @@ impl PageReader {
     pub fn with_target(options: &Options, target: Whom) -> PageReader {
         let (local, is_http) = (target != Whom::Leader, options.audience == Audience::Http);
         let mut source = ClusterConnection::new(options, target);
-        // A client of the HTTP service hears at once that the node is down or not ready, and why.
+        // Do not retry a local read over HTTP, so that the HTTP client gets the error immediately.
         source.route.retries = !(local && is_http);
         PageReader { source, local, reported_node: None, is_following: false }
     }
 
-    /// From now on any page may come from another node. With `retries_forever` there is no timeout.
+    /// Allows each further page to come from a different node. `retries_forever` disables the timeout.
     pub fn follow(&mut self, retries_forever: bool) {
         (self.is_following, self.source.retries_forever) = (true, retries_forever);
     }
 
-    /// The next local page comes from the newest copy, unless the user has named a node.
+    /// Switches to the node with the most recent local copy, unless the user has selected a node.
     pub fn prefer_newest_copy(&mut self) {
         if self.whom() == Whom::Anybody {
             self.source.route.prefer_freshest();
         }
     }
 
-    /// Asks the node for its current status.
+    /// Requests the current status of the connected node.
     pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
         match self.run(&mut Question::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end {
             Answer::Status(status) => Ok(*status),
@@ -142,7 +142,8 @@ impl PageReader {
         }
     }
 
-    /// The node, and whether it knows a leader, or as the leader hears from a majority.
+    /// Returns the id of the connected node, and whether it has a leader. If the node is itself the leader, it must
+    /// also have had contact with a majority within its election timeout.
     pub fn leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
         let status = self.request_status()?;
         let since_contact = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
@@ -155,12 +156,12 @@ impl PageReader {
         self.source.route.whom
     }
 
-    /// The node that answered last, as it was when the connection began.
+    /// Returns the cached status of the connected node, which may be as old as the connection.
     pub fn status(&self) -> Option<&NodeStatus> {
         self.source.route.status()
     }
 
-    /// Reads one page, and asks again until there is an answer or the time is up.
+    /// Reads one page, retrying until it succeeds or times out.
     pub fn next_page(&mut self, request: &Request) -> Result<Page, Failure> {
         let new_request = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
         let page = self.run(&mut new_request(request.clone()))?;
@@ -171,14 +172,14 @@ impl PageReader {
         self.source.begin_request();
         let outcome = self.source.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
         self.source.restart_timeout();
-        // The pages of a copy must come from one node: another node's copy may be older and not fit.
+        // All pages of a local read must come from the same node: another node's copy may be older.
         if let (Whom::Anybody, Some(status), false) = (self.whom(), self.status(), self.is_following) {
             self.source.route.whom = Whom::One(status.node);
         }
         Ok(outcome)
     }
 
-    /// Says on standard error whose local copy the page is from, unless the reader knows that.
+    /// Prints to standard error which node's local copy the page comes from, unless that was already printed.
     pub fn report_source(&mut self, page: question::Page) -> Page {
         let should_report = self.local && self.source.options.audience == Audience::Terminal;
         if let Some(status) = self.source.route.status().filter(|_| should_report)
@@ -195,8 +196,8 @@ impl PageReader {
         page.into()
     }
 
-    /// Reads the list of a key, all pages as one. It stops once it has more than `max_bytes` bytes. If the list changes
-    /// between two pages, it is read again. `None`: it changes faster than it can be read.
+    /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
+    /// list changes between two pages. Returns `None` if it keeps changing until the timeout.
     pub fn list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let deadline = Instant::now() + self.source.options.timeout;
         loop {
@@ -207,8 +208,8 @@ impl PageReader {
         }
     }
 
-    /// Reads the list once; `None` if it has changed meanwhile. The lab's log only grows, so it is read up to the end
-    /// that it had at the first page.
+    /// Reads the list once. Returns `None` if it changes between two pages. The list under `LOG_KEY` is exempt because
+    /// it is append-only: reading stops once it reaches the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let local = self.local;
         let request_from = |from| Request::Get { key: key.clone(), from, local };
@@ -229,8 +230,8 @@ impl PageReader {
         Ok(Some(list))
     }
 
-    /// Reads all keys. They may change between two pages. But no key is ever removed, so all that were there at the
-    /// beginning are in the result.
+    /// Reads all keys, stopping early once they exceed `max_bytes`. Keys may be added between two pages. They are never
+    /// removed, so no key that existed at the start is skipped.
     pub fn keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
         let local = self.local;
         let mut keys = self.next_page(&Request::Keys { from: None, local })?;
@@ -257,7 +258,8 @@ impl PageReader {
     }
 }
 
-/// How fresh the page is. For a page of the log, a part of that comes from the node's status just before.
+/// Returns the freshness of the page that ends with `end`. If `end` lacks a value, as for a page of the log, the value
+/// is taken from the node's status.
 fn page_freshness(end: &Answer, status: &NodeStatus) -> Seen {
     match end {
         Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
@@ -266,6 +268,7 @@ fn page_freshness(end: &Answer, status: &NodeStatus) -> Seen {
     }
 }
 
+/// Describes a local copy, for example:
 /// `node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now`.
 fn describe_copy(status: &NodeStatus, Seen { applied, heard: since_contact }: Seen) -> String {
     let is_leader = status.role == Role::Leader;

@@ -15,7 +15,8 @@ use crate::net::feed::{FeedItem, WatchedLine};
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
-/// The arguments of a node of this cluster. It stores its data in `data`, and ends with the program that starts it.
+/// Returns the command-line arguments for `node`. The node stores its data in a subdirectory of `data_dir`, and exits
+/// when its parent process does.
 pub fn arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[String]) -> Vec<String> {
     let base_arguments = [
         format!("--id={}", node.0),
@@ -29,7 +30,7 @@ pub fn arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[S
     [&base_arguments, settings].concat()
 }
 
-/// Reads these arguments as a node does. `command` stands before an error.
+/// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
 pub fn parse_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
     match settings::read(arguments, |_| None).map_err(Failure::Usage)? {
         Wanted::Run(settings) => Ok(*settings),
@@ -37,7 +38,7 @@ pub fn parse_settings(command: &str, arguments: &[String]) -> Result<Settings, F
     }
 }
 
-/// A node that runs or has run. It ends when its standard input closes, so it also ends when this program is killed.
+/// A node's child process. It exits when its standard input is closed, so it also exits when this program is killed.
 pub struct Process {
     pub node: NodeId,
     child: Child,
@@ -47,14 +48,15 @@ pub struct Process {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Running,
-    /// It was killed, or has crashed on request, so a new start will work. Its last lines may still come.
+    /// The process was killed, or crashed because of an injected fault, so it can be restarted. Its last log lines may
+    /// still arrive.
     Stopped,
-    /// It exited by itself with an error, so a new start would fail, too.
+    /// The process exited with an error, so a restart would fail too.
     Failed,
 }
 
 impl Process {
-    /// Starts a node: another process of this program. Its output comes as [`FeedItem::Line`].
+    /// Starts a node by running this executable again. Its output is sent to `sender` as [`FeedItem::Line`].
     pub fn start<T: From<FeedItem> + Send + 'static>(
         node: NodeId,
         arguments: Vec<String>,
@@ -62,18 +64,19 @@ impl Process {
     ) -> Result<Process, Failure> {
         let mut command = again();
         command.arg("node").args(arguments);
-        // Only the arguments configure the node. Other variables stay: Windows cannot open a socket without SystemRoot.
+        // Only the arguments may configure the node, so remove its settings from the environment. Keep the other
+        // variables: Windows cannot open a socket without SystemRoot.
         settings::variables().for_each(|name| _ = command.env_remove(name));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
         let (stderr, stdout) = (child.stderr.take(), child.stdout.take());
-        // If something fails after this, the node ends, too.
+        // Construct `process` now, so that its `Drop` kills the child if a later step fails.
         let process = Process { node, child, state: State::Running };
         let (pid, stderr_sender) = (process.pid(), sender.clone());
         let stderr_thread = start_thread("errors", move || forward(node, stderr, &stderr_sender))?;
         start_thread("output", move || {
             forward(node, stdout, &sender);
-            // First all lines of standard error, then the news of its end.
+            // Forward all of standard error before reporting the exit.
             let _ = stderr_thread.join();
             let _ = sender.send(FeedItem::Exited(node, pid).into());
         })?;
@@ -92,23 +95,24 @@ impl Process {
         self.state == State::Failed
     }
 
-    /// Makes it write its pending lines and exit. [`FeedItem::Exited`] follows.
+    /// Closes standard input, which makes the node flush its log output and exit. [`FeedItem::Exited`] follows.
     pub fn close_stdin(&mut self) {
         self.child.stdin = None;
     }
 
-    /// Kills it at once, as `kill -9` does. [`FeedItem::Exited`] follows.
+    /// Kills the process immediately, like `kill -9`. [`FeedItem::Exited`] follows.
     pub fn kill(&mut self) {
         if self.is_running() {
             self.state = State::Stopped;
         }
-        // An error means that it has ended already.
+        // An error means that the process has already exited.
         let _ = self.child.kill();
-        // After `crash --for` on Windows, the node runs in another process. That one ends when its input closes.
+        // On Windows, a node that has restarted itself after the fault `crash --for` runs in a new process. Closing
+        // standard input stops that process too.
         self.close_stdin();
     }
 
-    /// Makes sure that the process has ended, and returns how.
+    /// Kills the process if necessary, waits for it, and returns a description of its exit status.
     pub fn reap(&mut self) -> String {
         let was_running = self.is_running();
         self.kill();
@@ -116,7 +120,8 @@ impl Process {
             Ok(status) => status,
             Err(error) => return format!("has an unknown exit status: {error}"),
         };
-        // The exit code alone does not tell: on Windows, a killed process has code 1. The fault `crash` exits with 137.
+        // The exit code alone does not indicate a failure: on Windows, a killed process has code 1. The injected fault
+        // `crash` exits with 137.
         if was_running && status.code().is_some_and(|code| code != 137) {
             self.state = State::Failed;
         }
@@ -130,7 +135,7 @@ impl Drop for Process {
     }
 }
 
-/// Sends each line of a node's output, until it ends.
+/// Sends each line of `source`, a node's output stream, to `sender`. Returns at the end of the stream.
 fn forward<T: From<FeedItem>>(node: NodeId, source: Option<impl Read>, sender: &SyncSender<T>) {
     let Some(source) = source else { return };
     let mut source = BufReader::with_capacity(64 * 1024, source);

@@ -10,7 +10,7 @@ use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
-/// The logs in these files; `-` is standard input.
+/// Reads and parses the named files. The name `-` means standard input.
 pub fn read(names: &[String]) -> Result<Logs, Failure> {
     let mut reader = LogReader::new();
     for (index, name) in names.iter().enumerate() {
@@ -40,7 +40,8 @@ fn to_failure(error: Unreadable) -> Failure {
     })
 }
 
-/// Why there is nothing to judge, and the fix.
+/// Formats the error for input that has no valid log lines, and suggests a fix. The message may mention *marks*, the
+/// line number and checksum at the end of each log line.
 pub fn no_lines_error(logs: &Logs) -> String {
     let save_command = "docker compose logs --no-color > run.log";
     let problem = match (logs.run_on, logs.holes.first()) {
@@ -52,8 +53,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
         }
         (None, None) => {
             return format!(
-                "{} contains no log lines. Save the log output with `{save_command}`. Do this before you run `docker compose \
-                 down` or restart with new settings: both discard the output",
+                "{} contains no log lines. Save the log output with `{save_command}`. Do this before you run \
+                 `docker compose down` or restart with new settings: both discard the output",
                 logs.files.join(", ")
             );
         }
@@ -61,7 +62,7 @@ pub fn no_lines_error(logs: &Logs) -> String {
     format!("{problem}; save the log output with `{save_command}`")
 }
 
-/// `2 runs, the second from run.log:153`; `None`: there is only one run.
+/// Returns a summary such as `2 runs, the second from run.log:153`, or `None` if the logs contain only one run.
 pub fn describe_runs(logs: &Logs) -> Option<String> {
     let mut starts = BTreeMap::new();
     for line in &logs.lines {

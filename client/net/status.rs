@@ -1,4 +1,6 @@
 //! Polls the nodes for their status, and discovers which node is at which address.
+//!
+//! A node that has lost its disk is *untrusted*: its votes do not count until `client readmit` accepts its new disk.
 
 use std::sync::Once;
 use std::sync::mpsc::channel;
@@ -22,24 +24,24 @@ use crate::terminal::output::{Failure, report};
 
 /// The default port of node 1 of `client cluster`.
 pub const LOCAL_PORT: u16 = 26001;
-/// How long a node with a guessed name may take to answer.
+/// The timeout for a reply from a guessed address during discovery.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The lower bound of a node's default election timeout.
 pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A node that was asked for its status, and what it answered.
+/// The result of requesting a node's status.
 pub struct PolledNode {
     pub node: NodeId,
     pub address: String,
     pub status: Result<NodeStatus, NoAnswer>,
-    /// For further requests, if it has answered.
+    /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
-    /// It has answered, or the attempt has failed clearly before its limit.
+    /// True if the node replied, or the attempt failed well before its timeout. A longer timeout would then not help.
     finished_in_time: bool,
 }
 
-/// The state of a node that is not part of its `status` answer. `None` may also mean that the node did not answer, or
-/// that its version does not support the request.
+/// The parts of a node's state that its `status` reply does not include. A field is also `None` if the node did not
+/// reply, or if its version does not support the request.
 #[derive(Default)]
 pub struct NodeDetails {
     pub faults: Option<Vec<Fault>>,
@@ -57,20 +59,21 @@ impl PolledNode {
         NodeDetails { faults, syncing: self.syncing(), busy: self.busy_reason(), missing_entry: self.missing_entry() }
     }
 
-    /// How long the node's current sync has taken. `None`: it does not answer, or its version is older than this
-    /// request.
+    /// Returns how long the node's current disk sync has been running. Returns `None` if the node does not reply, or if
+    /// its version does not support the request.
     pub fn syncing(&mut self) -> Option<Duration> {
         if let Answer::Disk { syncing } = self.request(&Request::Disk)? { Some(syncing) } else { None }
     }
 
-    /// Returns the reason if the node answers all requests with "busy". A `session` request shows that: it changes
-    /// nothing, is not logged, and does not wait for the disk.
+    /// Returns the reason if the node rejects all requests as "busy". Tests this with a `session` request, which has no
+    /// side effects, is not logged, and does not wait for the disk.
     fn busy_reason(&mut self) -> Option<String> {
         let answer = self.request(&Request::Session)?;
         if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
     }
 
-    /// Returns the id of the missing entry, which is the last word of the node's answer to a local read.
+    /// Returns the id of the committed entry that the node has lost. The id is the last word of the error with which
+    /// the node rejects a local read.
     fn missing_entry(&mut self) -> Option<EntryId> {
         self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
         let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
@@ -78,7 +81,8 @@ impl PolledNode {
     }
 
     fn request(&mut self, request: &Request) -> Option<Answer> {
-        // After an error the connection is dropped, because a late answer would be taken for the next one.
+        // After an error the connection is dropped, because a late reply would be mistaken for the next request's
+        // reply.
         let mut connection = self.connection.take()?;
         let answer = connection.request(request, connection.request_timeout).ok()?;
         self.connection = Some(connection);
@@ -86,7 +90,8 @@ impl PolledNode {
     }
 }
 
-/// The faults in force at the node. `None`: it does not answer, or its version is older than this request.
+/// Returns the injected faults that are active on the node. Returns `None` if the node does not reply, or if its
+/// version does not support the request.
 pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
     connection.send([&Request::Faults]).ok()?;
     let mut faults = Vec::new();
@@ -99,7 +104,7 @@ pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
     }
 }
 
-/// The lower bound of the node's election timeout, or the default if the node does not say it.
+/// Returns the lower bound of the node's election timeout, or the default if the node does not report it.
 pub fn election_timeout(connection: Option<&mut Connection>) -> Duration {
     let query = |connection: &mut Connection| {
         connection.send_lines(&format!("{}\n", timers::REQUEST)).ok()?;
@@ -108,19 +113,20 @@ pub fn election_timeout(connection: Option<&mut Connection>) -> Duration {
     connection.and_then(query).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
 }
 
-/// Asks all nodes at the same time. The result also has the nodes that did not answer in time.
+/// Polls all nodes in parallel. The result includes the nodes that did not reply in time.
 pub fn poll_all(options: &Options) -> Vec<PolledNode> {
     poll_with_retries(options, |_, _| false)
 }
 
-/// The user's list need not be in the order of the nodes, so all are asked who they are.
+/// Finds the node with the given id. Polls all addresses, because the user's list need not be ordered by node id.
 pub fn find(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
     let polled = poll_with_retries(options, |_, status| status.node == node);
     polled.into_iter().find(|polled| polled.node == node).ok_or("not found at any address of the cluster".into())
 }
 
-/// Asks again with a higher limit while some node times out. A frozen node gets a tenth of the timeout. But if no node
-/// answers, the cause may be the client's own link or name server, and this takes the whole timeout.
+/// Polls all nodes, and retries with a longer timeout while any of them times out. Once some node has replied, the
+/// total wait is limited to a tenth of `options.timeout`, because the others may be frozen. If none replies, the cause
+/// may be the client's network or name server, so the full timeout applies.
 fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     static REPORTED: Once = Once::new();
     let (mut attempt_timeout, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
@@ -129,7 +135,7 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
         waited += attempt_timeout;
         let max_wait = options.timeout / if statuses_of(&polled).next().is_some() { 10 } else { 1 };
         let is_found = statuses_of(&polled).any(|status| is_wanted(status.node, status));
-        // Only a round that is longer than the last one can find more.
+        // A retry is useful only if there is time for a longer attempt than the last one.
         if is_found || waited + attempt_timeout >= max_wait || polled.iter().all(|entry| entry.finished_in_time) {
             return polled;
         }
@@ -142,8 +148,8 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
     }
 }
 
-/// Polls all nodes in parallel until `is_wanted` returns true for one. Its arguments are the node's number in the
-/// user's list and the node's status.
+/// Polls all nodes in parallel, and returns early if `is_wanted` returns true for a reply. `is_wanted` receives the
+/// node id according to the user's address list, and the node's status.
 fn poll_until(
     cluster: &Cluster,
     timeout: Duration,
@@ -155,14 +161,14 @@ fn poll_until(
     for (node, address) in cluster.members() {
         let (sender, address) = (sender.clone(), address.to_string());
         let target = address.clone();
-        // Nobody waits for this thread if its answer comes too late.
+        // The thread is detached, so a late reply does not delay the caller.
         let spawned = start_thread("status", move || _ = sender.send((node, connect(&target, timeout))));
         let error =
             spawned.map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| Why::Silent.into());
         polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_in_time: false });
     }
     drop(sender);
-    // A little longer than each thread has, so that the reasons can arrive.
+    // Wait slightly longer than the threads' timeout, so that their errors are received.
     let deadline = Instant::now() + timeout + Duration::from_millis(200);
     while let Ok((node, result)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
         let is_done = result.as_ref().is_ok_and(|(_, status)| is_wanted(node, status));
@@ -181,8 +187,8 @@ fn poll_until(
     polled
 }
 
-/// The user's list need not be in the order of the nodes, so each answer says which node it is. If the order is another
-/// one, a silent node gets one of the remaining names, and the error has its address.
+/// Sets the node ids to those in the replies, because the user's address list need not be ordered by node id. If it is
+/// not, each unreachable node gets one of the unused ids, and its address is added to its error message.
 fn assign_node_ids(polled: &mut [PolledNode]) {
     let answered: Vec<NodeId> = statuses_of(&*polled).map(|status| status.node).collect();
     let in_order = polled.iter().all(|entry| entry.status.as_ref().map_or(true, |status| status.node == entry.node));
@@ -199,7 +205,7 @@ fn assign_node_ids(polled: &mut [PolledNode]) {
     }
 }
 
-/// Connects to a node and asks for its status, which leaves no trace in its log.
+/// Connects to a node and requests its status. The node does not log this request.
 pub fn connect(address: &str, timeout: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
     let deadline = Instant::now() + timeout;
     let mut connection = Connection::open(address, timeout)?;
@@ -209,23 +215,24 @@ pub fn connect(address: &str, timeout: Duration) -> Result<(Connection, NodeStat
     }
 }
 
-/// Returns each node that has not answered, with the kind of error.
+/// Returns the id and error kind of each node that has not replied.
 pub fn failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, Why)> {
     nodes.iter().filter_map(|node| Some((node.node, node.status.as_ref().err()?.why)))
 }
 
-/// The status of each node that has answered.
+/// Returns the status of each node that has replied.
 pub fn statuses_of<'a>(polled: impl IntoIterator<Item = &'a PolledNode>) -> impl Iterator<Item = &'a NodeStatus> {
     polled.into_iter().filter_map(|entry| entry.status.as_ref().ok())
 }
 
-/// The leader, if one of these nodes says that it leads. A deposed leader may say so too: the newest term counts.
+/// Returns the status of the leader, if any. A deposed leader may still report that role, so the highest term wins.
 pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
 }
 
-/// Returns the node that knows best which disks are trusted. That is the leader, if there is one. A node notices a new
-/// disk only while it is connected to it, so the next choice is the node that reports the most, then the newest log.
+/// Returns the status with the most reliable list of untrusted nodes. This is the leader's, if there is a leader.
+/// Otherwise it is the status that reports the most replaced disks, because a node detects a peer's new disk only while
+/// connected to that peer. Ties go to the most recent log.
 pub fn trust_authority<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
     let is_new_disk = |(_, reason): &&(NodeId, String)| reason == Distrust::OtherDisk.name();
     let rank = |status: &&NodeStatus| (status.untrusted.iter().flatten().filter(is_new_disk).count(), status.last);
@@ -235,7 +242,7 @@ pub fn trust_authority<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
 pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
     let Some(authority) = trust_authority(statuses) else { return Vec::new() };
-    // A readmitted node counts once its entry is committed, even if it does not know that yet.
+    // A readmitted node counts once its readmission entry is committed, even if it has not received that commit yet.
     let has_uncommitted = authority.commit < authority.last.index;
     let is_ignored = |reason: &str| {
         reason == Distrust::OtherDisk.name() || reason == Distrust::BeingReadmitted.name() && has_uncommitted
@@ -243,10 +250,13 @@ pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
     authority.untrusted.iter().flatten().filter(|(_, reason)| is_ignored(reason)).map(|(node, _)| *node).collect()
 }
 
-/// Finds the cluster if the user has not said where it is. The nodes of Compose have names that can be guessed
-/// (`configured`, if `CLUSTER_SIZE` is set), and each node knows the cluster's size. In a container the names of
-/// stopped nodes do not resolve, so a size is assumed if no node answers; with `wait_for_startup` only after the
-/// timeout. Elsewhere such names mean that Compose does not run, but perhaps `client cluster` does.
+/// Discovers the cluster if the user has not specified its addresses. Tries the host names that Docker Compose gives
+/// the nodes: those in `configured`, which comes from `CLUSTER_SIZE`, or else all possible ones. Any node that replies
+/// reports the cluster size.
+///
+/// In a container, the names of stopped nodes do not resolve, so the default size is assumed if no node replies. With
+/// `wait_for_startup`, discovery first retries until `timeout`. Outside a container, if no name resolves, Compose is
+/// not in use, and discovery looks for a local `client cluster` instead.
 pub fn discover_cluster(
     configured: Option<Cluster>,
     timeout: Duration,
@@ -274,21 +284,21 @@ pub fn discover_cluster(
     }
 }
 
-/// The addresses of the nodes of `client cluster`.
+/// Returns the addresses that `client cluster` uses: `size` consecutive ports on 127.0.0.1.
 pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> {
     let addresses: Vec<_> =
         (u64::from(first_port)..).take(size as usize).map(|port| format!("127.0.0.1:{port}")).collect();
     Cluster::parse_in_order(&addresses.join(",")).map_err(Failure::Usage)
 }
 
-/// Does a client on this machine find this `client cluster` without `--cluster`?
+/// Returns true if a client on this machine can discover this local cluster without `--cluster`.
 pub fn is_discoverable(cluster: &Cluster) -> bool {
     !container::in_container()
         && loopback_cluster(LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
 }
 
-/// The `client cluster` on this machine whose node 1 has the port `first_port`. The next ports may belong to another
-/// cluster, so a node counts only at its own port.
+/// Discovers a local `client cluster` whose node 1 listens on `first_port`. The following ports may belong to another
+/// cluster, so a reply counts only if the node id matches the port.
 fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {
     let addresses = loopback_cluster(first_port, MAX_CLUSTER_SIZE)?;
     let polled = poll_until(&addresses, timeout, |expected, status| status.node == expected);
@@ -315,13 +325,15 @@ mod tests {
 
     const STATUS_REPLY: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
                         leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
-                        peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9\n";
+                        peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 \
+                        size=3 uptime=12.3 syncs=4 sent=9\n";
 
-    /// Says at a free port that it is node 1 of three.
+    /// Spawns a server that replies as node 1 of a three-node cluster, and returns its port.
     ///
-    /// Discovery also asks the ports next to it. macOS and Windows assign free ports in sequence, so those could belong
-    /// to other tests. This port is therefore below the range that the system assigns.
+    /// Discovery also probes the neighbouring ports. macOS and Windows assign ephemeral ports in sequence, so those
+    /// could belong to other tests. The port is therefore chosen below the ephemeral range.
     fn spawn_fake_node_1() -> u16 {
+        // Ports are 20 apart, and the first depends on the process id, to avoid clashes between concurrent test runs.
         let mut ports = (10_000 + (std::process::id() % 50) as u16 * 20..12_000).step_by(20);
         let listener = ports.find_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -339,8 +351,8 @@ mod tests {
         let cluster = discover_local(spawn_fake_node_1(), DISCOVERY_TIMEOUT)
             .unwrap_or_else(|error| panic!("{}", error.message()));
         assert_eq!(cluster.size(), 3);
-        // This node 1 listens where a cluster from the port before it would have its node 2. So it belongs to another
-        // cluster.
+        // Discovery starts one port lower, so it expects node 2 on the fake node's port. It finds node 1 there, which
+        // must belong to another cluster.
         let error = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
         assert!(error.message().contains("`client cluster` in another terminal"), "{}", error.message());
     }

@@ -1,6 +1,6 @@
-//! A TCP stream whose reads and writes have a timeout, and which remains usable after one.
+//! A TCP stream whose reads and writes have a timeout, and which remains usable after a timeout.
 //!
-//! Windows does not allow that with a blocking socket. There the socket is non-blocking, and the stream polls it.
+//! On Windows, a blocking socket is unusable after a timeout, so the stream polls a non-blocking socket instead.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -63,8 +63,8 @@ impl Write for Stream {
     }
 }
 
-/// Repeats `operation` while it would block, until `timeout` has passed. The sleeps grow with the time waited, so a quick
-/// reply is noticed quickly. A blocking socket waits by itself, and is called only once.
+/// Retries `operation` while it would block, until `timeout` has passed. The sleep interval grows with the elapsed
+/// time, so a fast reply is detected quickly. With a blocking socket, `operation` is called only once.
 fn poll(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     let started_at = Instant::now();
     loop {

@@ -19,13 +19,13 @@ use raft_lab::text::random::Random;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::{Failure, print_line};
 
-/// The argument with which this program runs as the cleanup process.
+/// The command-line argument that makes this program run as the cleanup process.
 pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
 /// The delay between attempts to delete the directory. After `kill -9`, the nodes may still write to it for a moment.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_ATTEMPTS: usize = 60;
 
-/// A folder in the system's temporary folder.
+/// A directory under the system's temporary directory. It is deleted on drop.
 pub struct TempDir {
     pub path: PathBuf,
     cleanup_process: Child,
@@ -50,7 +50,7 @@ impl TempDir {
         }
     }
 
-    /// Keeps the folder after the end of the program.
+    /// Prevents the deletion of the directory.
     pub fn persist(mut self) {
         let _ = self.cleanup_process.kill();
     }
@@ -58,22 +58,22 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // After this word, the cleanup process tries only once, because nobody writes to the directory any more.
+        // Any input tells the cleanup process that nothing writes to the directory any more, so one attempt is enough.
         let _ = self.cleanup_process.stdin.take().map(|mut input| io::Write::write_all(&mut input, b"done"));
         let _ = self.cleanup_process.wait();
     }
 }
 
-/// Runs the cleanup process. It prints the path of the folder, or why there is none.
+/// The entry point of the cleanup process. Prints the path of the new directory, or an error message.
 pub fn run_cleanup_process() -> Result<(), Failure> {
     let parent = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     let dir = parent.join(format!("raft-lab-{:016x}", Random::from_os().next_u64()));
-    // This fails if the name exists already.
+    // `create_dir` fails if the directory already exists, so an existing directory is never deleted.
     let created = fs::create_dir_all(&parent).and_then(|()| fs::create_dir(&dir));
     if let Err(error) = created {
         return print_line(format_args!("cannot make {}: {error}", dir.display()));
     }
-    // If this fails, the program has ended, and the input is closed, too.
+    // If printing fails, the parent has exited. Standard input is then closed too, so the cleanup starts immediately.
     let _ = print_line(dir.display());
     let mut done_signal = Vec::new();
     let _ = io::stdin().read_to_end(&mut done_signal);

@@ -5,8 +5,8 @@ use std::thread::{Builder, JoinHandle};
 
 use crate::terminal::output::Failure;
 
-/// Starts a thread, or returns why not. `thread::spawn` would panic if the system allows no more threads, and end this
-/// program with the nodes that it runs.
+/// Spawns a thread, or returns an error. `thread::spawn` would panic at the system's thread limit, which would
+/// terminate this program and the nodes that it has started.
 pub fn start_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -17,7 +17,7 @@ pub fn start_thread<T: Send + 'static>(
         .map_err(|error| spawn_error(&format!("a thread ({name})"), &error))
 }
 
-/// The error if the system does not start a thread or a process.
+/// Returns the error for a thread or process that could not be spawned. `description` names it in the message.
 pub fn spawn_error(description: &str, error: &io::Error) -> Failure {
     let help = match error.kind() {
         io::ErrorKind::WouldBlock => {

@@ -1,16 +1,18 @@
 //! Rate-limits displayed log lines. Under load, the nodes log more than a terminal or browser can show.
 //!
-//! Only lines about entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always shown.
+//! Only lines about log entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always
+//! shown.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::terminal::output::{Failure, print};
 
-/// So many lines about entries are shown per second, and so many after a quiet time: a token bucket.
+/// The refill rate of the token bucket. Each line about log entries costs one token.
 const LINES_PER_SECOND: f64 = 1000.0;
+/// The capacity of the token bucket.
 const BURST_LINES: f64 = 10_000.0;
-/// If printing one batch takes this long, the reader has no room for a burst.
+/// If printing one batch takes longer than this, the output is too slow for bursts, and the bucket is emptied.
 const SLOW_PRINT_THRESHOLD: Duration = Duration::from_secs(1);
 
 pub struct Throttle {
@@ -25,8 +27,9 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted: each
-    /// [`line_kind`] keeps the same share of its newest lines, and at least one, so the state of the nodes is current.
+    /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted. For
+    /// each [`line_kind`], the same fraction of the newest lines is kept, and at least one line, so that the output
+    /// shows the current state of every node.
     pub fn apply<T>(&mut self, lines: &mut Vec<T>, text: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
@@ -49,7 +52,8 @@ impl Throttle {
         count - lines.len()
     }
 
-    /// Prints the text, and returns how long that took. A slow reader must get less, so that time earns no tokens.
+    /// Prints the text, and returns how long that took. No tokens accrue during that time, so a slow output gets fewer
+    /// lines.
     pub fn print(&mut self, text: &str) -> Result<Duration, Failure> {
         let started_at = Instant::now();
         print(text)?;
@@ -62,10 +66,10 @@ impl Throttle {
     }
 }
 
-/// Returns the node, the topic and the follower of a line about entries, or `None` for other lines. It only splits the
-/// line into words, which is much faster than parsing it.
+/// Returns `[node, topic, follower]` for a line about log entries, or `None` for other lines. Only REPLICATED lines
+/// name a follower; the others repeat the node. Splits the line into words, which is much faster than parsing it.
 fn line_kind(line: &str) -> Option<[&str; 3]> {
-    // 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
+    // Example: 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
     let mut words = line.split_ascii_whitespace();
     let (node, topic) = (words.nth(1)?, words.nth(2)?);
     match topic {
@@ -75,7 +79,7 @@ fn line_kind(line: &str) -> Option<[&str; 3]> {
     }
 }
 
-/// Tells the user of skipped lines.
+/// Formats the notice about skipped lines.
 pub fn skipped_notice(count: usize) -> String {
     format!("skipped {count} APPEND, REPLICATED or COMMIT line{} to keep up", if count == 1 { "" } else { "s" })
 }
@@ -86,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the line as a node formats it.
+    /// Returns a complete log line with this text, formatted as by a node.
     fn line(node: u8, text: &str) -> String {
         format!("12:00:00.000 node_{node} t1  LEADER    {text}").parse::<Event>().unwrap().to_string()
     }
@@ -108,6 +112,8 @@ mod tests {
         ];
         let all = [texts.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
         let mut lines = all.clone();
+        // The bucket has tokens for about a third of the lines. It keeps 9,998 of the 30,000 COMMIT lines, and skips
+        // the older APPEND line and the older REPLICATED line for node_2.
         assert_eq!(Throttle::default().apply(&mut lines, String::as_str), 20_004);
         assert!(lines.starts_with(&all[2..7]) && all.ends_with(&lines[5..]));
         assert_eq!(Throttle::default().apply(&mut lines[..5000].to_vec(), String::as_str), 0);

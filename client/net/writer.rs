@@ -1,4 +1,6 @@
-//! Performs exactly-once writes and formats their errors. [`Changes`] decides which requests to send.
+//! Performs exactly-once writes and formats their errors. A *change* is one write: an append to the log, or an update
+//! of a key. Each change has a session id and a sequence number, so that the nodes' store can detect duplicates.
+//! [`Changes`] decides which requests to send.
 
 use std::fmt;
 
@@ -18,10 +20,10 @@ use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::shell::quote_word;
 
-/// How many characters of a change a message shows: enough to recognize it.
+/// The number of characters of a change that an error message shows, enough to identify it.
 const PREVIEW_CHARS: usize = 60;
 
-/// One line per change: `ok 2@1 "SET 5"`.
+/// Formats one line per change, such as `ok 2@1 "SET 5"`, where `2@1` is the entry's index and term.
 pub fn summary(committed: &[CommittedChange]) -> String {
     let mut lines = String::new();
     for CommittedChange { id, change } in committed {
@@ -33,8 +35,8 @@ pub fn summary(committed: &[CommittedChange]) -> String {
     lines
 }
 
-/// The value of `--resume`: the session in which a program was cut off, like `17-9f3a01c2d4e5f607`. `+912` after it
-/// says that 912 changes were made in earlier sessions.
+/// The value of `--resume`: the session id of an interrupted command, such as `17-9f3a01c2d4e5f607`. A suffix such as
+/// `+912` means that 912 changes were committed in earlier sessions.
 #[derive(Clone, Copy)]
 pub struct Resume {
     session: ClientId,
@@ -60,14 +62,14 @@ impl fmt::Display for Resume {
     }
 }
 
-/// Makes changes in one session, in order.
+/// Writes changes in order, within one session.
 pub struct Writer {
     leader: ClusterConnection,
     changes: Changes,
-    /// How many changes are made, with those of the program that this one resumes.
+    /// The number of committed changes, including those of the interrupted command if this writer resumes one.
     committed_count: u64,
-    /// Is called when a session begins, with the value for `--resume`. For callers that can read their input again from
-    /// the beginning.
+    /// Called with the value for `--resume` whenever a session is opened. Useful for callers that can reread their
+    /// input from the start.
     pub on_session: Option<fn(Resume)>,
 }
 
@@ -81,7 +83,7 @@ impl Writer {
         }
     }
 
-    /// For changes that do not depend on each other.
+    /// Creates a writer for changes that do not depend on each other, so that losing one does not block the others.
     pub fn independent(options: &Options, target: Whom) -> Writer {
         Writer { changes: Changes::independent(), ..Writer::new(options, target) }
     }
@@ -91,10 +93,11 @@ impl Writer {
         ClusterConnection::new(&self.leader.options, self.leader.route.whom)
     }
 
-    /// Continues the session of an interrupted command. Returns how many changes the caller must skip, and how many
-    /// that command has made. The caller pushes those in between again, to get their answers.
+    /// Resumes the session of an interrupted command, and returns `(skipped, committed)`. That command has committed
+    /// the first `committed` changes of its input. The caller must skip the first `skipped` of them, and push the rest
+    /// again to get their replies.
     pub fn resume(&mut self, token: Resume) -> Result<(u64, u64), Failure> {
-        // This number is far ahead, so the store refuses it, and says which number it expects.
+        // Send a sequence number that is far too high. The store rejects it, and its reply contains the expected one.
         let session = Some(Session { client: token.session, seq: MAX_NUMBER });
         let mut request = Question::new(Change::Append("".into()).request(session), |answer| {
             matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
@@ -117,18 +120,18 @@ impl Writer {
         }
     }
 
-    /// With `--node N` only that node; otherwise the leader, whichever node that is.
+    /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
     pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
         Ok(Writer::new(options, options.node(arguments)?.map_or(Whom::Leader, Whom::OneAsLeader)))
     }
 
-    /// Does it ask these nodes, with this time-out?
+    /// Returns true if this writer has the given target and the timeout in `options`.
     pub fn is_for(&self, options: &Options, target: Whom) -> bool {
         self.leader.route.whom == target && self.leader.options.timeout == options.timeout
     }
 
-    /// Makes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store has
-    /// forgotten that.
+    /// Writes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store no
+    /// longer has that id.
     pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {
         self.push(change);
         let mut committed = Vec::new();
@@ -136,17 +139,17 @@ impl Writer {
         Ok(committed.pop().and_then(|committed| committed.id))
     }
 
-    /// May a copy of the first unfinished change still be committed?
+    /// Returns true if the oldest pending change has been sent and may still be committed.
     pub fn may_be_committed(&self) -> bool {
         self.changes.may_be_committed()
     }
 
-    /// How many changes are not committed yet.
+    /// Returns the number of changes that are not confirmed as committed yet.
     pub fn pending(&self) -> usize {
         self.changes.waiting()
     }
 
-    /// Takes one more change. There is room for `WINDOW` at a time.
+    /// Queues a change. The caller must keep at most `changes::WINDOW` changes pending.
     pub fn push(&mut self, change: Change) {
         if self.pending() == 0 {
             self.leader.begin_request();
@@ -154,10 +157,10 @@ impl Writer {
         self.changes.push(change);
     }
 
-    /// Sends what was not sent yet, and waits for at least one answer. Committed changes go into `committed`, also
-    /// before a failure.
+    /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
+    /// `committed`, even if an error follows.
     pub fn advance(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
-        // The time since the last call does not count: the caller may have waited for its input, or its output.
+        // The time since the last call must not count towards the timeout: the caller may have been blocked on I/O.
         self.leader.restart_timeout();
         let mut outcome = self.leader.run(&mut self.changes).map(Some);
         while let Some(next) = outcome.map_err(|failure| self.unconfirmed_error(failure.message()))? {
@@ -206,7 +209,8 @@ impl Writer {
         Ok(())
     }
 
-    /// The error that says which changes are not confirmed, whether they may still be committed, and `reason`.
+    /// Returns an error that lists the unconfirmed changes, states whether they may still be committed, and ends with
+    /// `reason`.
     fn unconfirmed_error(&self, reason: &str) -> Failure {
         let Some(first) = self.changes.first() else { return Failure::Failed(reason.to_string()) };
         let others = match self.pending() - 1 {
@@ -225,7 +229,7 @@ impl Writer {
     }
 }
 
-/// The change as an error message shows it: the first [`PREVIEW_CHARS`] characters.
+/// Formats the change for an error message, truncated to [`PREVIEW_CHARS`] characters.
 fn preview(change: &Change) -> String {
     match change {
         Change::Append(text) => quote(&cut(text, PREVIEW_CHARS)),
@@ -237,11 +241,11 @@ fn preview(change: &Change) -> String {
     }
 }
 
-/// The command that shows whether the change was made.
+/// Returns the command with which the user can check whether the change was applied.
 fn verification_command(change: &Change, runner: Runner) -> String {
     match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
-            // A key may hold control characters: a terminal must not get them.
+            // A key may contain control characters, which must be escaped before they reach a terminal.
             let key = if plain(&write.key) == *write.key { quote_word(&write.key) } else { quote(&write.key) };
             runner.client_command(&format!("get {key}"))
         }

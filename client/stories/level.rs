@@ -1,5 +1,6 @@
-//! Defines the page's levels (puzzles), and identifies the level that a story belongs to. Only commands and goals are
-//! compared, so saved links keep working when a level's description is edited.
+//! Defines the levels of the web UI, and identifies the level that a story (a text script for a cluster) belongs to. A
+//! *level* is a puzzle: a story with goals, which the user reaches by appending commands (*moves*). Only commands and
+//! goals are compared, so saved links keep working when a level's description is edited.
 
 use raft_lab::play::{Instruction, Line, Story};
 use raft_lab::text::shorten;
@@ -12,8 +13,8 @@ macro_rules! level {
     };
 }
 
-/// The levels, the easiest first. Each has a goal and the fewest moves that reach it, a number that `tests/search`
-/// proves. Links contain the commands, so only the texts may change.
+/// The levels, in order of difficulty. Each has a goal and the minimum number of moves to reach it, which the
+/// exhaustive search in `tests/search` proves. Saved links contain a level's commands, so only its comments may change.
 pub const LEVELS: &[NamedStory] = &[
     level!("nobody-wins"),
     level!("two-at-once"),
@@ -27,12 +28,14 @@ pub const LEVELS: &[NamedStory] = &[
     level!("by-a-hair"),
 ];
 
-/// What the reader has shown by solving this level. It is not in the level's text, because links contain that.
+/// Returns the explanation that is shown once the level is solved. It is stored separately, because links contain the
+/// level's text.
 pub fn lesson(name: &str) -> Option<&'static str> {
     include_str!("lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
 
-/// The name of the level that a story plays, and its fewest moves. The error says why it plays none.
+/// Returns the name of the level that the story belongs to, and the level's minimum number of moves. The error explains
+/// why the story matches no level.
 pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
     let submitted = parse_commands(text);
     let first_line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
@@ -55,6 +58,8 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
         let min_moves = |line: &Line| if let Instruction::Goal(min_moves, _) = line.says { min_moves } else { None };
         return Ok((name, level.last().and_then(min_moves)));
     }
+    // Explain how the story differs from the closest level: the one with the same title, or else the one with the
+    // longest common prefix.
     let similarity = |(_, title, level): &(_, &str, Vec<Line>)| {
         (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level, &submitted))
     };
@@ -72,7 +77,7 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
     })
 }
 
-/// The lines of a story without its comments and questions.
+/// Parses a story, omitting its comments and quiz questions.
 fn parse_commands(text: &str) -> Vec<Line> {
     let lines = Story::read(text).lines.into_iter();
     lines.filter(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..))).collect()
@@ -82,7 +87,7 @@ fn count_goals(lines: &[Line]) -> usize {
     lines.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
 }
 
-/// How many lines at the beginning are equal.
+/// Returns the number of leading lines that are equal. Goals are compared without their minimum number of moves.
 fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
     let is_same = |(left, right): &(&Line, &Line)| match (&left.says, &right.says) {
         (Instruction::Goal(_, left), Instruction::Goal(_, right)) => left == right,
@@ -96,7 +101,8 @@ mod tests {
     use super::*;
     use crate::stories::link;
 
-    /// Students keep links, and teachers collect them: each plays its level, also after a text was corrected.
+    /// Students save links and teachers collect them, so a link must still match its level after the description is
+    /// edited.
     #[test]
     fn original_links_still_match_their_levels() {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
@@ -112,7 +118,7 @@ mod tests {
 
     #[test]
     fn error_explains_why_a_story_is_not_a_level() {
-        let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("it is a level").1;
+        let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
         for (story, expected) in [
             ("lab 3\ntimer 1".to_string(), "the story has no goal"),
             ("# Figure 8: x\nlab 3".to_string(), "not a level, but the story \"Figure 8\""),
@@ -131,7 +137,7 @@ mod tests {
         assert_eq!(
             find(&twins.replace("goal 6", "goal 60")),
             Ok(("twins", Some(6))),
-            "only the level knows the number"
+            "the minimum number of moves must come from the level, not from the submitted story"
         );
     }
 }

@@ -1,21 +1,22 @@
-//! Encodes a story as a URL fragment, and decodes it: `story.lab.3..timer.1..deliver.1-to-2`.
+//! Encodes a story (a text script for a cluster) as a URL fragment, and decodes it. An example of a fragment is
+//! `story.lab.3..timer.1..deliver.1-to-2`.
 //!
 //! The encoding uses only letters, digits, `.`, `-` and `_`, because mail clients, chats and wikis truncate or alter
 //! links at other characters. `..` ends a line, `.` is a space, `-to-` is `->`, and `_22` is the byte 0x22.
 
 use super::NamedStory;
 
-/// Invisible characters that some programs put into long words, so that a line can break there.
+/// Invisible characters that some programs insert into long words to allow line breaks.
 pub const INVISIBLE_CHARS: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
-/// The first word of a link that holds a story.
+/// The prefix of a fragment that contains an encoded story.
 pub const STORY_PREFIX: &str = "story.";
 
-/// The lines of a story as its link has them.
+/// Encodes each non-empty line of a story.
 pub fn encode_lines(story: &str) -> Vec<String> {
     story.lines().map(str::trim).filter(|line| !line.is_empty()).map(encode_line).collect()
 }
 
-/// Encodes a line. `-` and `_` stay only before a letter or digit, so a link never ends with them.
+/// Encodes a line. `-` and `_` are escaped unless a letter or digit follows, so a link never ends with either.
 fn encode_line(line: &str) -> String {
     let (mut encoded, mut rest) = (String::new(), line.as_bytes());
     while let [byte, after @ ..] = rest {
@@ -37,7 +38,7 @@ fn encode_line(line: &str) -> String {
     encoded
 }
 
-/// The link to a story, after `#`.
+/// Returns the URL fragment for a story, without the `#`. An empty story maps to the built-in story `start`.
 pub fn address(story: &str) -> String {
     match encode_lines(story) {
         lines if lines.is_empty() => "start".to_string(),
@@ -45,10 +46,10 @@ pub fn address(story: &str) -> String {
     }
 }
 
-/// The story of a link, which is the text after `#`: an encoded story, or the name of one of the `builtin` stories.
-/// `None`: the link is damaged.
+/// Returns the story for a URL fragment, which is either an encoded story or the name of one of the `builtin` stories.
+/// Returns `None` if the fragment is corrupt.
 pub fn resolve(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
-    // Some programs encode its characters, and a sentence around the link may add others.
+    // Some programs percent-encode links, and a pasted link may include punctuation from the surrounding sentence.
     let cleaned = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
     let cleaned = cleaned.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
     if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == cleaned) {
@@ -60,14 +61,15 @@ pub fn resolve(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
-/// The story of a link from an earlier version, like `lab+3;timer+1;deliver+1~2`.
+/// Decodes a fragment in the format of earlier versions, such as `lab+3;timer+1;deliver+1~2`.
 fn decode_legacy(fragment: &str) -> Option<String> {
     let unescape = |line: &str| line.replace('+', " ").replace('~', "->").replace('\'', "\"");
     let lines = fragment.split(';').map(|line| decode_escapes(unescape(line).as_bytes(), b'%'));
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
-/// Decodes a text in which this sign and two hexadecimal digits stand for a byte. `None`: the result is not UTF-8.
+/// Replaces each `escape` byte that is followed by two hex digits with the byte that they encode. Returns `None` if the
+/// result is not valid UTF-8.
 pub fn decode_escapes(encoded: &[u8], escape: u8) -> Option<String> {
     String::from_utf8(decode_escaped_bytes(encoded, escape)).ok()
 }
@@ -91,7 +93,7 @@ mod tests {
         resolve(fragment, &[])
     }
 
-    /// Terminals, mail programs, wikis and chats cut off a link at other signs, or write them in another way.
+    /// Terminals, mail clients, wikis and chats truncate or alter links at other characters.
     #[test]
     fn links_use_only_alphanumerics_dot_dash_and_underscore() {
         for (text, link) in [
@@ -99,7 +101,8 @@ mod tests {
             ("# node_1 leads.", "_23.node_1.leads_2E"),
             ("partition 1 | 2 3", "partition.1._7C.2.3"),
             ("append 1 \"it's 100% (mine); a~b\"", "append.1._22it_27s.100_25._28mine_29_3B.a_7Eb_22"),
-            // If a part of the text looks like a code, such as `-to-` or `_ab`, its first character is encoded.
+            // If part of the text looks like an escape sequence, such as `-to-` or `_ab`, its first character is
+            // escaped.
             ("a-to-b->c -- a  b_ab _ü-", "a_2Dto-b-to-c._2D_2D.a_20.b_5Fab._5F_C3_BC_2D"),
             ("lab 3->", "lab.3_2D_3E"),
         ] {

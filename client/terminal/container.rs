@@ -1,5 +1,6 @@
-//! Adapts hints and error messages to running inside one of our Docker images, where only mounted files are visible and
-//! suggested commands must use Docker. Any other container, such as a dev container, is treated as a regular host.
+//! Adapts hints and error messages to running inside one of this project's Docker images, where only mounted files are
+//! visible and suggested commands must use Docker. Any other container, such as a dev container, is treated as a
+//! regular host.
 
 use std::env;
 use std::io::{self, ErrorKind};
@@ -9,17 +10,18 @@ use raft_lab::types::NodeId;
 
 use super::shell::this_program;
 
-/// How to mount the user's files, for any command. Unlike `docker run`, it also connects to the cluster's network.
+/// The default hint for mounting the user's files. Unlike `docker run`, `docker compose run` also joins the cluster's
+/// network, so the hint works for every command.
 const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
-/// On Linux a mounted file keeps its owner.
+/// The hint for a permission error. On Linux, a mounted file keeps its owner from the host.
 const USER_HINT: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 
-/// Does this program run in one of our images? `Dockerfile` and `client/exam/Dockerfile` set the variable.
+/// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set the variable.
 pub fn in_container() -> bool {
     env::var_os("RAFT_LAB_IMAGE").is_some()
 }
 
-/// Who started the nodes. Error messages suggest commands that work there.
+/// The tool that started the nodes. It determines which commands the error messages suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runner {
     Compose,
@@ -27,7 +29,7 @@ pub enum Runner {
 }
 
 impl Runner {
-    /// `client cluster` runs its nodes on loopback. Those of Compose have names.
+    /// Infers the runner from the addresses: `client cluster` uses loopback addresses, and Compose uses host names.
     pub fn of(cluster: &Cluster) -> Runner {
         let is_loopback = |address: &str| address.starts_with("127.") || address.starts_with("localhost:");
         match cluster.members().all(|(_, address)| is_loopback(address)) {
@@ -36,12 +38,12 @@ impl Runner {
         }
     }
 
-    /// How to start these nodes.
+    /// Returns an instruction to start these nodes, for use within a sentence.
     pub fn start_hint(self, nodes: &[NodeId]) -> String {
         self.command("start", nodes)
     }
 
-    /// An instruction to apply a verb such as `start` to these nodes, as part of a sentence.
+    /// Returns an instruction to apply a verb such as `start` or `stop` to these nodes, for use within a sentence.
     pub fn command(self, verb: &str, nodes: &[NodeId]) -> String {
         match self {
             Runner::Compose => {
@@ -55,7 +57,7 @@ impl Runner {
         }
     }
 
-    /// How to type this command of the client.
+    /// Returns the full command line that runs this client subcommand.
     pub fn client_command(self, command: &str) -> String {
         match self {
             Runner::Compose => format!("docker exec lab client {command}"),
@@ -64,12 +66,12 @@ impl Runner {
     }
 }
 
-/// Why a file or folder that the user names cannot be opened.
+/// Formats the error for a user-specified file or directory that cannot be opened. In a container, adds a hint.
 pub fn explain_error(error: &io::Error) -> String {
     explain_error_with(error, MOUNT_HINT)
 }
 
-/// The same for a command whose files are mounted in another way.
+/// Like [`explain_error`], but with a custom hint for mounting the files.
 pub fn explain_error_with(error: &io::Error, mount_hint: &str) -> String {
     match error.kind() {
         ErrorKind::NotFound if in_container() => {

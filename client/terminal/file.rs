@@ -2,7 +2,8 @@
 //!
 //! A glob like `--csv node_*.py` can make the flag point at an unrelated file. An existing file is therefore replaced
 //! only if it is empty or begins like this command's output, which is checked before the command runs. The old contents
-//! are kept until the new ones are complete. The file is locked in the meantime, since concurrent runs would lose rows.
+//! are kept until the new contents are complete. The file is locked in the meantime, because concurrent runs would
+//! overwrite each other's output.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,7 +16,7 @@ use raft_lab::text::plain;
 use super::container;
 use super::output::{Failure, print};
 
-/// How many bytes at the beginning of an existing file are compared with what the command writes.
+/// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
 
 /// The byte order mark.
@@ -24,13 +25,13 @@ const BOM: char = '\u{feff}';
 /// The kind of file that a flag writes.
 pub struct OutputKind {
     pub flag: &'static str,
-    /// What an error calls such a file, like `a table of client exam`.
+    /// A description of the file for error messages, such as `a table of client exam`.
     pub name: &'static str,
-    /// Is this the beginning of such a file, from any version of this program?
+    /// Returns true if the text is the start of such a file, written by any version of this program.
     pub matches: fn(&str) -> bool,
 }
 
-/// A file that is being written.
+/// An open output file.
 pub struct OutputWriter {
     flag: &'static str,
     name: String,
@@ -38,17 +39,17 @@ pub struct OutputWriter {
 }
 
 enum Destination {
-    /// Standard output.
     Stdout,
-    /// A pipe or a device. It is opened with the first text, since that may wait for a reader.
+    /// A pipe or a device. It is opened on the first write, because opening a pipe may block until it has a reader.
     Device(PathBuf, Option<File>),
     /// A file that did not exist, or was empty.
     New(NewFile),
-    /// An existing file that will be replaced, and the text so far.
+    /// An existing file that will be replaced. Contains its path, the handle that holds the lock, and the buffered new
+    /// contents.
     Replaced(PathBuf, File, String),
 }
 
-/// If nothing is written, a file that did not exist is deleted again.
+/// A file that is written directly. If it did not exist before and is still empty on drop, it is deleted.
 struct NewFile {
     path: PathBuf,
     file: File,
@@ -64,8 +65,8 @@ impl Drop for NewFile {
 }
 
 impl OutputKind {
-    /// Opens the file; `-` is standard output. The exit code is 2 if another file has this name, and 1 if it cannot be
-    /// written.
+    /// Opens the file, or standard output for `-`. Fails with a usage error if an existing file must not be
+    /// overwritten, and with a runtime error if the file cannot be opened for writing.
     pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
         let (flag, name) = (self.flag, plain(&path.to_string_lossy()));
         let destination = if [Path::new("-"), Path::new("/dev/stdout")].contains(&path) {
@@ -101,7 +102,8 @@ impl OutputKind {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(refusal_error("is being written by another process".to_string()));
         }
-        // A link's target is replaced, not the link. `canonicalize` fails on some RAM disks of Windows.
+        // Replace the target of a symlink, not the symlink. Other paths are not canonicalised, because that fails on
+        // some Windows RAM disks.
         let path = if path.is_symlink() { fs::canonicalize(path).map_err(write_error)? } else { path.to_owned() };
         Ok(match head.is_empty() {
             true => Destination::New(NewFile { path, file, existed: metadata.is_ok() }),
@@ -111,7 +113,7 @@ impl OutputKind {
 }
 
 impl OutputWriter {
-    /// Adds text. If the file replaces another one, the text is written by `finish`.
+    /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let result = match &mut self.destination {
             Destination::Stdout => return print(chunk),
@@ -130,7 +132,8 @@ impl OutputWriter {
         result.map_err(|error| write_failure(self.flag, &self.name, &error))
     }
 
-    /// Puts a byte order mark before a text that is not plain ASCII. Without it Excel does not read it as UTF-8.
+    /// Prepends a byte order mark if the contents are not plain ASCII. Without it, Excel does not read the file as
+    /// UTF-8.
     #[cfg_attr(not(feature = "exam"), allow(dead_code))]
     pub fn add_bom(&mut self) -> Result<(), Failure> {
         let result = match &mut self.destination {
@@ -145,7 +148,7 @@ impl OutputWriter {
         result.map_err(|error| write_failure(self.flag, &self.name, &error))
     }
 
-    /// The text is complete: replaces the old file.
+    /// Completes the output. If an existing file is being replaced, writes the buffered text.
     pub fn finish(self) -> Result<(), Failure> {
         if let Destination::Replaced(path, lock, text) = self.destination {
             // Windows cannot replace an open file.
@@ -167,7 +170,7 @@ fn write_failure(flag: &str, name: &str, error: &io::Error) -> Failure {
     }
 }
 
-/// Writes the text into a new file, and then renames that: so no reader sees half of it.
+/// Replaces the file atomically, by writing a temporary file and renaming it.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.tmp", process::id()));
@@ -178,7 +181,7 @@ fn replace_file(path: &Path, text: &str) -> io::Result<()> {
         result.and_then(|()| files::rename(&temp_path, path)).inspect_err(|_| _ = files::remove_file(&temp_path))
     });
     match result {
-        // No file can be created in this folder, or the file itself is mounted.
+        // Fall back to writing in place if the directory is not writable, or the file is a mount point.
         Err(error)
             if matches!(
                 error.kind(),

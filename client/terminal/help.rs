@@ -4,7 +4,7 @@ use raft_lab::program::DATA_FORMAT;
 
 use crate::terminal::options::{Command, HelpPage};
 
-/// Commands that `client help all` lists under one title.
+/// A group of commands that `client help all` lists under one title.
 pub struct Group {
     pub title: &'static str,
     pub commands: &'static [&'static Command],
@@ -41,7 +41,7 @@ pub fn text(page: &HelpPage, groups: &[Group]) -> String {
     }
 }
 
-/// Only the first group, so that the page fits into a terminal of 80 × 24.
+/// Lists only the first group of commands, so that the text fits an 80 × 24 terminal.
 fn overview(groups: &[Group]) -> String {
     let commands: String = groups.iter().take(1).map(format_group).collect();
     format!(

@@ -17,38 +17,38 @@ use raft_lab::types::NodeId;
 use crate::terminal::container::Runner;
 use crate::terminal::output::Failure;
 
-/// The default of `--timeout`: how long to go on without success.
+/// The default value of `--timeout`.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest time that `--timeout` accepts.
+/// The maximum value of `--timeout`.
 const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Options of every command.
+/// The global options, which apply to every command.
 #[derive(Clone)]
 pub struct Options {
     pub cluster: Cluster,
-    /// How long to go on without success before giving up.
+    /// How long to keep retrying without progress before giving up.
     pub timeout: Duration,
     pub audience: Audience,
 }
 
-/// Who waits for an answer, and reads why there is none.
+/// The recipient of progress and error messages.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
-    /// A person who has typed a command. Standard error tells them what the client waits for.
+    /// A user at the command line. Progress messages are printed to standard error.
     Terminal,
-    /// A client of the HTTP service. It sees nothing before the answer, and may have neither Docker nor a shell.
+    /// A client of the HTTP API. It receives no progress messages, and may have neither Docker nor a shell.
     Http,
 }
 
-/// One command of the client.
+/// The definition of a subcommand.
 pub struct Command {
-    /// Its name, and what follows it, as in `append TEXT…`.
+    /// The command's name followed by its arguments, such as `append TEXT…`.
     pub usage: &'static str,
-    /// One line for the list of commands.
+    /// A one-line description for the list of commands.
     pub summary: &'static str,
-    /// The rest of `client COMMAND --help`.
+    /// The text that `client COMMAND --help` prints after the usage line.
     pub help: &'static str,
-    /// Its own options, each with the name of its value if it has one.
+    /// The command's flags, each with the name of its value if it takes one.
     pub flags: &'static [Flag],
     pub run: Action,
 }
@@ -59,41 +59,41 @@ impl Command {
     }
 }
 
-/// The function that runs a command, and the nodes that it needs. If nobody says where they are, the client looks for
-/// them.
+/// A command's handler, and the kind of cluster that it needs. If a cluster is needed and the user has not given its
+/// addresses, the client discovers them.
 #[derive(Clone, Copy)]
 pub enum Action {
-    /// Nodes that run.
+    /// Needs a running cluster.
     WithCluster(Handler),
-    /// Nodes that may still be starting, as in `docker compose up`. The client waits for the first of them.
+    /// Needs a cluster that may still be starting, as during `docker compose up`. Discovery waits for the first node.
     WithStartingCluster(Handler),
-    /// No nodes, unless `--cluster` names some. `CLUSTER` in the environment is ignored: it may be meant for other
-    /// commands.
+    /// Uses no existing cluster, unless `--cluster` is given. The environment variable `CLUSTER` is ignored, because it
+    /// may be meant for other commands.
     Standalone(Handler),
-    /// The arguments decide.
+    /// Chooses the action based on the arguments.
     Dynamic(fn(&Arguments) -> Action),
-    /// The command does not run: the client prints its help.
+    /// Prints the general help instead of running a handler.
     Help,
 }
 
 type Handler = fn(&Options, &Arguments) -> Result<(), Failure>;
 
-/// The input of a command.
+/// The positional arguments and flags of a command.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Arguments {
     pub words: Vec<String>,
-    /// How many words came before a lone `--`, if there was one.
+    /// The number of positional arguments before the separator `--`, if it was given.
     pub options_end: Option<usize>,
     flags: BTreeMap<&'static str, String>,
 }
 
-/// What the program must do.
+/// The result of parsing the command line: either print a help page or run a command.
 pub enum Invocation<'a> {
     Print(HelpPage<'a>),
     Run { command: &'a Command, run: Handler, options: Options, arguments: Arguments },
 }
 
-/// A text about the client itself. `help.rs` writes it.
+/// Identifies a help page or the version text. `help.rs` formats it.
 pub enum HelpPage<'a> {
     Version,
     Overview,
@@ -107,21 +107,22 @@ struct CommandLine<'a> {
     command: Option<&'a Command>,
     arguments: Arguments,
     help: bool,
-    /// `help all`.
+    /// Set by `client help all`.
     help_all: bool,
     version: bool,
 }
 
-/// Commands of the other labs of the course, and their names here.
+/// Pairs of alias and command name. The aliases are the command names in the other labs of the university course.
 const ALIASES: [(&str, &str); 2] = [("write", "put"), ("read", "get")];
 
-/// Words that people take for commands of the client, and the command of Docker and of `client cluster` that they need.
+/// Words that users mistake for client commands, each with the equivalent command of Docker and of the `client cluster`
+/// console. Used for the hint in the error message.
 const LIFECYCLE_VERBS: [(&str, &str); 4] =
     [("stop", "stop"), ("kill", "stop"), ("start", "start"), ("restart", "start")];
 
 const GLOBAL_FLAGS: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
 
-/// Options of released versions that no longer have an effect. They are accepted, but no help or error shows them.
+/// Flags from released versions that no longer have an effect. They are accepted, but omitted from help and errors.
 pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
 
 impl Arguments {
@@ -133,12 +134,12 @@ impl Arguments {
         self.flags.get(flag).map(String::as_str)
     }
 
-    /// The value of `flag` as a whole number from `min` to `max`.
+    /// Parses the value of `flag` as an integer from `min` to `max`.
     pub fn number(&self, flag: &str, min: u64, max: u64) -> Result<Option<u64>, Failure> {
         self.value(flag).map(|text| parse_integer(flag, text, min, max)).transpose()
     }
 
-    /// The value of `flag` as seconds, like `2` or `0.5`, up to [`MAX_TIMEOUT`].
+    /// Parses the value of `flag` as a number of seconds, such as `2` or `0.5`, up to [`MAX_TIMEOUT`].
     pub fn seconds(&self, flag: &str, allow_zero: bool) -> Result<Option<Duration>, Failure> {
         let parse = |text: &str| {
             let is_decimal = text.starts_with(|first: char| first.is_ascii_digit())
@@ -153,7 +154,7 @@ impl Arguments {
         self.value(flag).map(|text| parse(text).ok_or_else(|| usage_error(text))).transpose()
     }
 
-    /// An error if a command without words has been given some.
+    /// Returns a usage error if there are any positional arguments.
     pub fn expect_no_words(&self, command: &str) -> Result<(), Failure> {
         match self.words.first() {
             None => Ok(()),
@@ -162,7 +163,7 @@ impl Arguments {
     }
 }
 
-/// Whether this is the name of a Python file. Some course systems add `.txt` to it.
+/// Returns true if the file name ends in `.py` or `.py.txt`. Some course management systems append `.txt` to uploads.
 pub fn is_python(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.ends_with(".py") || name.ends_with(".py.txt")
@@ -174,22 +175,22 @@ pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, 
 }
 
 impl Options {
-    /// Who started the nodes: an error message suggests commands that work there.
+    /// Returns the tool that started the nodes, which determines the commands that error messages suggest.
     pub fn runner(&self) -> Runner {
         Runner::of(&self.cluster)
     }
 
-    /// The member that `--node N` means.
+    /// Returns the node selected by `--node N`, if that flag is given.
     pub fn node(&self, arguments: &Arguments) -> Result<Option<NodeId>, Failure> {
         Ok(arguments.number("--node", 1, self.cluster.size())?.map(NodeId))
     }
 }
 
-/// Looks for the nodes. Its arguments are the cluster that `CLUSTER_SIZE` stands for, the timeout, and whether to wait
-/// for nodes that are starting.
+/// A function that discovers the cluster. Its arguments are the cluster implied by `CLUSTER_SIZE`, the timeout, and
+/// whether to wait for nodes that are still starting.
 type Discover = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
 
-/// Reads the program's arguments and environment.
+/// Parses the program's arguments and environment variables, and discovers the cluster if necessary.
 pub fn parse_invocation<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
     let args = env::args_os().skip(1).map(|argument| {
         let not_utf8 = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
@@ -238,7 +239,7 @@ fn interpret(
     Ok(Invocation::Run { command, run, options, arguments })
 }
 
-/// After an error, `line` has the arguments before the invalid one.
+/// Parses `args` into `line`. On error, `line` contains the arguments that precede the invalid one.
 fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<String>) -> Result<(), Failure> {
     line.help = args.is_empty();
     let mut rest = args.into_iter();
@@ -252,7 +253,7 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
             line.version = true;
             break;
         } else if argument.starts_with("--") {
-            // An option that stands before the command may belong to any command.
+            // A flag that precedes the command name may belong to any command.
             let known = line.command.as_ref().map_or(commands, slice::from_ref);
             let unknown_flag_error = |flag: &str| unknown_flag_message(line.command, flag);
             let result = flags::read(flags(known), &argument, || rest.next(), unknown_flag_error);
@@ -273,12 +274,13 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
     Ok(())
 }
 
-/// The command with this name, here or in another lab. `next` is the word after it.
+/// Looks up a command by its name or alias. `next` is the following argument, which the error message may use.
 fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Result<&'a Command, Failure> {
     let name = ALIASES.iter().find(|(known, _)| *known == word).map_or(word, |(_, name)| name);
     commands.iter().find(|command| command.name() == name).copied().ok_or_else(|| {
         let hint = match LIFECYCLE_VERBS.iter().find(|(known, _)| *known == word) {
             Some((_, verb)) => {
+                // If the user gave no node, the hint uses node 3 as an example.
                 let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
                 let [docker, terminal] =
                     [Runner::Compose, Runner::ClientCluster].map(|runner| runner.command(verb, &[NodeId(node)]));
@@ -293,7 +295,7 @@ fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>)
     })
 }
 
-/// The flags that every command has, and those of these commands.
+/// Returns the global flags and the flags of these commands.
 fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
     GLOBAL_FLAGS.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
 }
@@ -301,7 +303,7 @@ fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
 fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let position = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
     let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
-    // Somebody who types `--port` may mean a flag that takes a PORT.
+    // Suggest flags by their value name: a user who types `--port` may mean a flag that takes a PORT.
     let value_name = flag.trim_start_matches('-').to_uppercase();
     let similar_flags: Vec<_> =
         known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
@@ -314,7 +316,7 @@ fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     format!("unknown option {flag:?} {position}; {hint}{text_hint}")
 }
 
-/// The cluster that a variable of the environment names. An empty variable counts as not set.
+/// Parses the cluster from the environment variable `name`. An empty variable counts as unset.
 fn cluster_from_env(
     name: &str,
     parse_cluster: fn(&str) -> Result<Cluster, String>,
@@ -328,7 +330,8 @@ fn cluster_from_env(
     }
 }
 
-/// `did you mean log?`, or all words that are allowed, after `prefix`.
+/// Returns a suggestion such as `did you mean log?` if a known word is similar to `word`. Otherwise returns `expected
+/// `, followed by `prefix` and all known words.
 pub fn suggest<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &str) -> String {
     let known: Vec<&str> = known.collect();
     match nearest(word, known.iter().copied()) {
@@ -349,6 +352,8 @@ mod tests {
         run: Action::WithCluster(|_, _| Ok(())),
     };
 
+    /// Parses `args` with `CLUSTER_SIZE=5`. Returns `Err` with the message of a usage error, or with a text that
+    /// identifies the requested help page.
     fn parse_args(args: &[&str]) -> Result<(Options, Arguments), String> {
         let args = args.iter().map(ToString::to_string).collect();
         let env_var = |name: &str| match name {
@@ -358,7 +363,7 @@ mod tests {
         let mut line = CommandLine::default();
         let parsed = parse(&mut line, &[&TEST_COMMAND], args);
         match parsed
-            .and_then(|()| interpret(line, env_var, |configured, _, _| Ok(configured.expect("CLUSTER_SIZE says it"))))
+            .and_then(|()| interpret(line, env_var, |configured, _, _| Ok(configured.expect("CLUSTER_SIZE is set"))))
         {
             Ok(Invocation::Run { options, arguments, .. }) => Ok((options, arguments)),
             Ok(Invocation::Print(HelpPage::Version)) => Err("version".to_string()),

@@ -6,23 +6,23 @@ use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
 
-/// Why a command did not do its task.
+/// The reason why a command did not complete.
 #[derive(Debug)]
 pub enum Failure {
-    /// Exit code 2: one line that names what was given and what is allowed.
+    /// Invalid usage (exit code 2). The message is one line, and states the given and the allowed input.
     Usage(String),
-    /// Exit code 1: says what was tried, how to fix it, and whether a change may still be committed.
+    /// A runtime error (exit code 1). The message states the failed operation, a fix, and whether a write may still be
+    /// committed.
     Failed(String),
-    /// Exit code 1: the cluster has refused the change, and it will never be made.
+    /// The cluster has rejected the write, and will never apply it (exit code 1).
     Refused(String),
-    /// The command has already printed its error. The number is the exit code.
+    /// The command has already printed its error. Contains the exit code.
     Reported(u8),
-    /// The reader of the output is gone (`client log | head -1`): a normal end, exit code 0.
+    /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0).
     OutputClosed,
 }
 
 impl Failure {
-    /// Why the command failed.
     pub fn message(&self) -> &str {
         match self {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
@@ -30,7 +30,7 @@ impl Failure {
         }
     }
 
-    /// Adds to a usage error where to find help: for this command, or in the list of all commands.
+    /// Appends a pointer to the help to a usage error: the help of `command`, or else the list of all commands.
     pub fn with_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
             (Failure::Usage(message), Some(name)) => Failure::Usage(format!("{message} (see client {name} --help)")),
@@ -39,7 +39,7 @@ impl Failure {
         }
     }
 
-    /// The line on standard error with which the program ends.
+    /// Returns the line to print on standard error before exiting, or an empty string if there is none.
     pub fn error_line(&self) -> String {
         match self {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => {
@@ -50,11 +50,11 @@ impl Failure {
     }
 }
 
-/// How many characters of a text that cannot be written appear on standard error.
+/// The maximum number of characters that [`print`] includes in its error message.
 const MAX_ECHO_CHARS: usize = 1000;
 
-/// Writes `text` to standard output at once. `println!` would panic if nobody reads it any more. A failure repeats the
-/// text on standard error: perhaps nothing else says that a change was made.
+/// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. Any other
+/// error includes the text in its message, because the text may be the only confirmation of a write.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut output = io::stdout().lock();
     output.write_all(text.as_bytes()).and_then(|()| output.flush()).map_err(|error| match error.kind() {
@@ -66,13 +66,13 @@ pub fn print(text: &str) -> Result<(), Failure> {
     })
 }
 
-/// One line on standard output.
+/// Like [`print`], but appends a newline.
 pub fn print_line(line: impl Display) -> Result<(), Failure> {
     print(&format!("{line}\n"))
 }
 
-/// Writes to standard output. But if `use_stderr`, the command writes a file to standard output, and this text goes to
-/// standard error.
+/// Writes to standard output, or to standard error if `use_stderr` is set. Commands set it when standard output is
+/// taken by an output file, as with `--csv -`.
 pub fn print_or_report(use_stderr: bool, text: &str) -> Result<(), Failure> {
     if !use_stderr {
         return print(text);
@@ -81,14 +81,14 @@ pub fn print_or_report(use_stderr: bool, text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes to standard error. If it is closed, that is no failure.
+/// Writes to standard error, ignoring write errors.
 pub fn report(text: impl Display) {
     let mut output = io::stderr().lock();
     let _ = write!(output, "{text}").and_then(|()| output.flush());
 }
 
-/// A line that shows progress, and is rewritten in place. It appears only if it is wanted and standard error is a
-/// terminal that can erase it.
+/// A progress line on standard error that is rewritten in place. It is shown only if it is enabled and standard error
+/// is an ANSI terminal.
 pub struct ProgressLine {
     is_enabled: bool,
 }
@@ -109,13 +109,13 @@ impl ProgressLine {
         self.show("");
     }
 
-    /// The final text: it stays.
+    /// Shows the final text, and ends the line so that the text remains visible.
     pub fn finish(self, text: impl Display) {
         self.show(format_args!("{text}\n"));
     }
 }
 
-/// The exit code of a command that judges several things, from the exit code of each. 1, a contradiction, is the worst.
+/// Combines the exit codes of several checks. Code 1, a definite failure, takes precedence; otherwise the highest does.
 pub fn worst_exit_code(codes: &[u8]) -> Result<(), Failure> {
     match if codes.contains(&1) { 1 } else { codes.iter().copied().max().unwrap_or(0) } {
         0 => Ok(()),
@@ -123,7 +123,7 @@ pub fn worst_exit_code(codes: &[u8]) -> Result<(), Failure> {
     }
 }
 
-/// Prints the failure, and returns the exit code of the program.
+/// Prints the failure, if any, and returns the exit code of the program.
 pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
     report(failure.error_line());

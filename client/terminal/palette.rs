@@ -10,15 +10,15 @@ use raft_lab::types::NodeId;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::Failure;
 
-/// Cyan, yellow, green, magenta, blue, red, and three bright ones.
+/// ANSI colour codes: cyan, yellow, green, magenta, blue, red, bright cyan, bright yellow and bright green.
 const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
-/// Should standard output have colours? Yes on a terminal, unless the environment says no.
+/// Returns true if standard output is an ANSI terminal, and neither `NO_COLOR` nor `TERM=dumb` disables colours.
 pub fn use_colors() -> bool {
     is_ansi_terminal(&io::stdout()) && !unwanted(env_var)
 }
 
-/// Would a node of Compose print colours in this environment?
+/// Returns true if a node in Docker Compose would print colours, given this process's environment variables.
 pub fn nodes_use_colors() -> bool {
     env_var("COLOR").is_some_and(|color| color == "always") && !unwanted(env_var)
 }
@@ -27,7 +27,7 @@ fn env_var(name: &str) -> Option<String> {
     Some(env::var_os(name)?.to_string_lossy().into_owned())
 }
 
-/// The choice of `--color`; the default is `auto`.
+/// Parses `--color`, which defaults to `auto`, and returns whether to use colours.
 pub fn from_arguments(arguments: &Arguments) -> Result<bool, Failure> {
     let color = Color::read(arguments.value("--color").unwrap_or("auto"));
     Ok(match color.map_err(|error| Failure::Usage(format!("--color: {error}")))? {
@@ -37,7 +37,7 @@ pub fn from_arguments(arguments: &Arguments) -> Result<bool, Failure> {
     })
 }
 
-/// `text` in the colour of `node`.
+/// Wraps `text` in the ANSI escape codes for the colour of `node`.
 pub fn paint(node: NodeId, text: &str) -> String {
     let color = COLORS[(node.0.max(1) - 1) as usize % COLORS.len()];
     format!("\x1b[{color}m{text}\x1b[0m")

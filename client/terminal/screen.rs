@@ -9,9 +9,9 @@ use raft_lab::text::unpoisoned;
 
 use super::width;
 
-/// The assumed width of a terminal that does not say it.
+/// The width to assume if the terminal does not report its size.
 const DEFAULT_WIDTH: usize = 80;
-/// A person needs longer than this for Ctrl-Z and `fg`.
+/// A gap this long between ticks means that the program was suspended. Typing Ctrl-Z and `fg` takes longer.
 const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
@@ -22,7 +22,8 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// Ask before each write: the window may be resized, and a job in the background shares it with the shell.
+    /// Returns the current state of the terminal. Call it before each write: the window may have been resized, or the
+    /// program moved to the background, where it shares the terminal with the shell.
     pub fn current() -> Screen {
         let width = width::terminal_width_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
         let can_rewrite = is_ansi_terminal(&io::stdout()) && !in_background();
@@ -30,10 +31,11 @@ impl Screen {
     }
 }
 
-/// Was the program suspended since the last call, as by Ctrl-Z? Then the shell has written below its rows. std has no
-/// signal handlers, so a thread notes the time at short intervals, and a gap shows it.
+/// Returns true if the program was suspended since the last call, for example by Ctrl-Z. The shell has then printed
+/// below the program's output. The standard library has no signal handlers, so a thread records a timestamp (a tick) at
+/// short intervals, and a gap between ticks indicates a suspension.
 fn was_suspended() -> bool {
-    /// When the program was last seen running, and whether there was a gap before.
+    /// The time of the last tick, and whether a gap has occurred that `was_suspended` has not reported yet.
     static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
     static START_TICKER: Once = Once::new();
     let tick = |keep_gap: bool| {
@@ -43,7 +45,7 @@ fn was_suspended() -> bool {
         had_gap
     };
     START_TICKER.call_once(|| {
-        // Without the thread each pause looks like a gap, which only keeps rows from being rewritten.
+        // If spawning fails, any long interval between calls looks like a suspension, which only disables redrawing.
         let _ = thread::Builder::new().name("suspension".to_string()).spawn(move || {
             loop {
                 thread::sleep(SUSPEND_THRESHOLD / 4);
@@ -54,11 +56,15 @@ fn was_suspended() -> bool {
     tick(false)
 }
 
-/// Whether this program runs in the background, as after `client cluster &`. Without `/proc` the answer is false.
+/// Returns true if this program is a background job, as after `client cluster &`. Always false without `/proc`.
 pub fn in_background() -> bool {
     let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return false };
-    // The fields after the program's name in parentheses: state, parent, group, session, terminal, foreground group.
+    // The parenthesised program name is followed by: state, parent pid, process group, session, terminal, and the
+    // terminal's foreground process group (-1 if there is none).
     let Some((_, rest)) = stat.rsplit_once(')') else { return false };
     let fields: Vec<&str> = rest.split_whitespace().collect();
-    matches!((fields.get(2), fields.get(5)), (Some(group), Some(foreground)) if group != foreground && *foreground != "-1")
+    matches!(
+        (fields.get(2), fields.get(5)),
+        (Some(group), Some(foreground)) if group != foreground && *foreground != "-1"
+    )
 }

@@ -2,19 +2,20 @@
 
 use std::env;
 
-/// How the user has typed the name of this program.
+/// Returns the name by which this program was invoked, quoted for the shell.
 pub fn this_program() -> String {
     env::args_os().next().map_or_else(|| "client".to_string(), |name| quote_program(&name.display().to_string()))
 }
 
-/// What to type to run the program with this path.
+/// Quotes the path of a program for use as the first word of a shell command.
 pub fn quote_program(path: &str) -> String {
     let quoted = quote_word(path);
-    // PowerShell runs a quoted path only after an &.
+    // PowerShell runs a quoted path only with the call operator `&`.
     if cfg!(windows) && quoted != path { format!("& {quoted}") } else { quoted }
 }
 
-/// What to type for the files in `dir` that match `pattern`. PowerShell does not expand a pattern for a program.
+/// Returns a shell expression for the files in `dir` that match `pattern`. PowerShell does not expand globs in the
+/// arguments of an external program, so it needs `Convert-Path`.
 pub fn glob(dir: &str, pattern: &str) -> String {
     match cfg!(windows) {
         true => format!("(Convert-Path {})", quote_word(&format!("{dir}\\{pattern}"))),
@@ -22,7 +23,7 @@ pub fn glob(dir: &str, pattern: &str) -> String {
     }
 }
 
-/// The text as one word of a command, in quotes if that is necessary.
+/// Returns the text as a single shell word, quoting it if necessary.
 pub fn quote_word(text: &str) -> String {
     let safe_punctuation = if cfg!(windows) { "-_./:\\" } else { "-_./:" };
     match !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || safe_punctuation.contains(c)) {

@@ -7,23 +7,25 @@ use std::sync::Once;
 use std::thread;
 use std::time::Duration;
 
-/// The width of standard output's terminal, in characters, at the start of a command.
+/// Returns the width in columns of the terminal on standard output. The first call may wait for the terminal's size to
+/// be set (see [`wait_for_size`]).
 pub fn columns() -> Option<u64> {
     wait_for_size().filter(|columns| *columns > 0)
 }
 
-/// The same later on, without waiting.
+/// Like [`columns`], but never waits.
 pub fn terminal_width_now() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
-/// Does a person look at standard output? docker-compose 1.29 also makes a terminal if the output goes into a file, but
-/// that one has no size.
+/// Returns true if standard output is an interactive terminal. docker-compose 1.29 allocates a terminal even if the
+/// output is redirected to a file, but that terminal has a size of zero.
 pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && wait_for_size() != Some(0)
 }
 
-/// `docker run -t` and `docker exec -t` set the size a moment after the start. This waits up to 1 s for it, once.
+/// Returns the terminal width. The first call waits up to 1 s for a non-zero width, because `docker run -t` and `docker
+/// exec -t` set the size shortly after the program starts.
 fn wait_for_size() -> Option<u64> {
     static WAITED: Once = Once::new();
     WAITED.call_once(|| {
@@ -32,7 +34,7 @@ fn wait_for_size() -> Option<u64> {
     stty_columns()
 }
 
-/// std cannot read the width of the terminal, so this runs `stty`.
+/// Reads the terminal width by running `stty`, because the standard library has no API for it.
 fn stty_columns() -> Option<u64> {
     if !io::stdout().is_terminal() {
         return None;
@@ -43,7 +45,7 @@ fn stty_columns() -> Option<u64> {
     size.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Breaks the text at spaces into pieces of at most `width` columns; a longer word is broken anywhere.
+/// Wraps the text at spaces into rows of at most `width` columns. A word that is longer than a row is split.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut rows = Vec::new();
     let (mut row, mut row_width) = (String::new(), 0);
@@ -74,8 +76,9 @@ pub fn columns_of(text: &str) -> usize {
     text.chars().map(char_display_width).sum()
 }
 
-/// How many columns a character takes: two for East Asian letters and emoji, none for an accent that is combined with
-/// the letter before it. This is an estimate, since std has no table for it.
+/// Returns the number of columns that a character occupies: two for East Asian characters and emoji, and zero for
+/// combining accents and other zero-width characters. This is an approximation, because the standard library has no
+/// Unicode width table.
 fn char_display_width(c: char) -> usize {
     match c {
         '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}' => 0,

@@ -1,5 +1,6 @@
-//! The test harness of a scenario: collects the nodes' log lines, injects faults, and waits for conditions by polling
-//! them, instead of relying on fixed delays.
+//! The test harness for running a story (a text script of commands and *claims*, or assertions) on real nodes. It
+//! collects the nodes' log lines, injects faults, and waits for conditions by polling instead of using fixed delays.
+//! The nodes are either a *temporary* cluster of child processes, or an *existing* cluster of the user.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,25 +19,25 @@ use crate::net::status::{self, active_faults};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::Failure;
 
-/// How often a condition is checked.
+/// The interval between checks of a condition.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
-/// How long one question to a node may take.
+/// The timeout for a single request to a node.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// An open port accepts a connection within this time. Waiting for the refusal of a closed one takes 2 s on Windows,
-/// and a crashed node restarts sooner.
+/// The timeout for checking whether a port is open. It must be short: Windows takes 2 s to refuse a connection, and a
+/// crashed node may restart within that time.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
-/// How long a condition may take. No condition waits for an election timer.
+/// The timeout for a condition. No condition depends on an election timeout expiring.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The answers to clients are kept as lines, too, under this ID. No node has it.
+/// The pseudo node id under which replies to client requests are stored with the log lines. No real node has it.
 pub const CLIENT_ID: NodeId = NodeId(0);
-/// The most lines that a scenario may hear.
+/// The maximum number of log lines in a scenario.
 const MAX_LINES: usize = 500_000;
 
-/// Why a scenario ends early.
+/// The reason why a scenario ended early.
 pub enum PlayError {
-    /// A claim does not hold, and why.
+    /// A claim failed. Contains the explanation.
     Violation(String),
-    /// The scenario could not be played.
+    /// The scenario could not be executed.
     Failed(Failure),
 }
 
@@ -48,21 +49,22 @@ impl From<Failure> for PlayError {
 
 pub type PlayResult<T = ()> = Result<T, PlayError>;
 
-/// The index of a line in [`Harness::line_count`].
+/// An index into the log lines that the harness has received.
 pub type LineIndex = usize;
 
 pub struct Harness {
     pub narrator: Narrator,
     /// The heartbeat interval of the nodes.
     pub heartbeat_interval: Duration,
-    /// A leader steps down if no majority has answered for this long (check-quorum). `None`: it does not.
+    /// The time after which a leader without replies from a majority steps down, or `None` if check-quorum is disabled.
     pub check_quorum_timeout: Option<Duration>,
-    /// The addresses of the nodes, and how long to wait for a condition.
+    /// Contains the addresses of the nodes, and the timeout for conditions.
     pub options: Options,
     pub cluster_nodes: ScenarioNodes,
-    /// All lines, in the order of their arrival.
+    /// All log lines, in order of arrival.
     received: Vec<(NodeId, WatchedLine)>,
-    /// The nodes that do not run, and how many lines there were before they died.
+    /// The stopped nodes. For a node stopped by [`Harness::kill`], the value is the line count at that time, from which
+    /// [`Harness::start`] searches for its start event. For other nodes it is 0.
     pub dead_nodes: BTreeMap<NodeId, LineIndex>,
 }
 
@@ -93,15 +95,14 @@ impl Harness {
         self.options.cluster.address(node).unwrap_or_default()
     }
 
-    // ---- hear ----------------------------------------------------------------------------------
+    // ---- log lines -----------------------------------------------------------------------------
 
-    /// Takes the lines that have arrived. Returns the index of the next one.
+    /// Receives all pending lines, and returns the index that the next line will have.
     pub fn checkpoint(&mut self) -> PlayResult<LineIndex> {
         self.receive(Duration::ZERO)?;
         Ok(self.line_count())
     }
 
-    /// How many lines there are.
     pub fn line_count(&self) -> LineIndex {
         self.received.len()
     }
@@ -114,8 +115,8 @@ impl Harness {
             match item {
                 FeedItem::Line(node, line) => self.received.push((node, line)),
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
-                // A line that is no event. `verify` takes it for one that was cut off, and so accepts that lines are
-                // missing.
+                // Record the gap as an unparsable line. `client verify` treats it as a truncated line, and therefore
+                // tolerates missing lines at this point.
                 FeedItem::Disconnected(node, _) => {
                     self.received
                         .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was disconnected here"))));
@@ -135,7 +136,7 @@ impl Harness {
         Ok(())
     }
 
-    /// Takes the lines that arrive within this time.
+    /// Receives lines for the given duration.
     pub fn receive_for(&mut self, duration: Duration) -> PlayResult {
         let deadline = Instant::now() + duration;
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
@@ -144,7 +145,8 @@ impl Harness {
         Ok(())
     }
 
-    /// The lines from this index on, in the form that claims check.
+    /// Returns the index, event and text of each line from `since` onwards, for checking claims. Client replies have no
+    /// event. Other unparsable lines are omitted.
     pub fn lines_since(&self, since: LineIndex) -> impl Iterator<Item = (LineIndex, Option<&Event>, &str)> + Clone {
         let lines = self.received.iter().enumerate().skip(since);
         let is_checkable =
@@ -167,13 +169,13 @@ impl Harness {
         Ok(self.narrator.print_log_lines(&lines.iter().map(|index| &self.received[*index].1).collect::<Vec<_>>())?)
     }
 
-    // ---- ask -----------------------------------------------------------------------------------
+    // ---- status and waiting --------------------------------------------------------------------
 
     /// Waits until `poll` returns a value. `description` describes the condition in the timeout error.
     pub fn wait_for<T>(&mut self, description: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
-            // After the deadline it looks a last time: the line may have come while this thread was not running.
+            // Poll once more after the deadline: the condition may have become true while this thread was descheduled.
             let timed_out = Instant::now() > deadline;
             self.receive(POLL_INTERVAL)?;
             match poll(self) {
@@ -184,17 +186,17 @@ impl Harness {
         }
     }
 
-    /// A node's status; `None` if it does not answer.
+    /// Returns the node's status, or `None` if it does not reply.
     fn status(&self, node: NodeId) -> Option<NodeStatus> {
         status::connect(self.address(node), REQUEST_TIMEOUT).ok().map(|(_, status)| status)
     }
 
-    /// The status of these nodes; `None` if one of them does not answer.
+    /// Returns the status of each of these nodes, or `None` if any of them does not reply.
     pub fn statuses(&self, nodes: &[NodeId]) -> Option<Vec<NodeStatus>> {
         nodes.iter().map(|node| self.status(*node)).collect()
     }
 
-    /// The leader and its term, once all running nodes follow it.
+    /// Returns the leader and its term, provided that all running nodes follow it.
     pub fn leader(&self) -> Option<(NodeId, Term)> {
         let statuses = self.statuses(&self.running_nodes())?;
         let leader = status::leader(&statuses)?;
@@ -202,7 +204,7 @@ impl Harness {
         statuses.iter().all(follows).then_some((leader.node, leader.term))
     }
 
-    /// Waits until no running node has heard a leader, or as leader a majority, for this long.
+    /// Waits until, for `duration`, no follower has had contact with a leader, and no leader with a majority.
     pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
         let (nodes, description) =
             (self.running_nodes(), format!("{} s without a message from a leader", duration.as_secs_f64()));
@@ -210,9 +212,9 @@ impl Harness {
         self.wait_for(&description, &|harness| harness.statuses(&nodes)?.iter().all(is_silent).then_some(()))
     }
 
-    // ---- act -----------------------------------------------------------------------------------
+    // ---- faults and node lifecycle -------------------------------------------------------------
 
-    /// Sends faults to nodes. An error: one of them has not carried them out.
+    /// Injects faults into nodes. Fails if any node does not apply them.
     pub fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<(), Failure> {
         let mut results = send_faults(&self.options, faults).into_iter();
         let Some((node, Err(error))) = results.find(|(_, result)| result.is_err()) else { return Ok(()) };
@@ -220,13 +222,14 @@ impl Harness {
         Err(Failure::Failed(format!("{node}: {error}{}", help.unwrap_or_default())))
     }
 
-    /// Ends the faults of all running nodes.
+    /// Removes the faults from all running nodes.
     pub fn heal(&self) -> Result<(), Failure> {
         let faults: Vec<_> = self.running_nodes().into_iter().map(|node| (node, vec![Fault::Heal])).collect();
         self.send_faults(&faults)
     }
 
-    /// Kills nodes as `kill -9` does. If the user named the cluster, each starts again by itself after this time.
+    /// Kills nodes, like `kill -9`. In an existing cluster, each node restarts itself after `back_after`, if that is
+    /// set.
     pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> PlayResult {
         for node in nodes {
             let died_at = self.checkpoint()?;
@@ -246,7 +249,7 @@ impl Harness {
         })
     }
 
-    /// Starts dead nodes, with their old disks.
+    /// Restarts killed nodes with their existing data, and waits until they are running.
     pub fn start(&mut self, nodes: &[NodeId]) -> PlayResult {
         nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
         let is_start_event = |event: &Event| matches!(event.fact, Fact::Start { .. });
@@ -260,7 +263,7 @@ impl Harness {
         Ok(())
     }
 
-    /// Starts all own nodes for the first time. In a given cluster it ends the faults of an earlier play.
+    /// Starts all nodes of a temporary cluster. In an existing cluster, removes any faults left by an earlier run.
     pub fn set_up(&mut self) -> PlayResult {
         let nodes = self.running_nodes();
         if !self.cluster_nodes.is_temporary() {
@@ -272,8 +275,8 @@ impl Harness {
         self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes)).map(drop)
     }
 
-    /// Waits until all running nodes are in one term, follow the leader if there is one, and have all entries. Right
-    /// after a partition they do not, and without their timers they never would.
+    /// Waits until all running nodes are in the same term, follow the leader if there is one, and have all entries.
+    /// Just after a partition this may not hold yet, and the nodes could not catch up once their timers are paused.
     pub fn wait_until_caught_up(&mut self) -> PlayResult {
         let nodes = self.running_nodes();
         let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;
@@ -296,14 +299,15 @@ impl Harness {
         .map(drop)
     }
 
-    /// Ends own nodes, and heals given ones. Returns all lines of each node.
+    /// Stops a temporary cluster, or removes the faults from an existing one. Returns the narrator, and the log output
+    /// of each node.
     pub fn tear_down(mut self) -> (Narrator, BTreeMap<NodeId, String>) {
         if !self.cluster_nodes.is_temporary() {
             heal(&self.options);
         }
         let nodes: Vec<NodeId> = self.all_nodes().collect();
         nodes.iter().for_each(|node| self.cluster_nodes.kill(*node));
-        // A failure here must not hide the result of the scenario.
+        // Ignore errors, so that they do not hide the result of the scenario.
         let _ = self.wait_for("the nodes to exit", &|harness| {
             nodes.iter().all(|node| !harness.cluster_nodes.has_process(*node)).then_some(())
         });

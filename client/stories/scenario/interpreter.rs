@@ -1,6 +1,7 @@
-//! Executes a story on real node processes, line by line.
+//! Executes a story (a text script of commands and *claims*, or assertions) on real node processes, line by line. The
+//! nodes are either a *temporary* cluster of child processes, or an *existing* cluster of the user.
 //!
-//! As in virtual time, the cluster only makes progress when the story says so. All timers are paused (with the fault
+//! As in the simulator, the cluster makes progress only on the story's commands. All timers are paused (with the fault
 //! `timer off`), except during `run`. Messages are held at their senders (with the fault `hold`), unless the next
 //! command delivers them all anyway.
 
@@ -24,36 +25,40 @@ use crate::net::status;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// After this time without a new line all messages have arrived.
+/// If no node logs a line for this long, all messages are assumed to have been delivered.
 const SETTLE_TIME: Duration = Duration::from_millis(150);
-/// After this time without a new line the line that a claim needs will not come: nothing moves by itself.
+/// A claim fails if its expected line is still missing after this long without log output. The timers are paused, so
+/// the line would never appear.
 const CLAIM_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A node of a given cluster starts again by itself after this time. Then it is cut off until the story starts it.
+/// A killed node of an existing cluster restarts itself after this delay. It stays isolated until the story restarts
+/// it.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 pub struct Interpreter<'a> {
     harness: &'a mut Harness,
     members: Members,
-    /// The last entry and the last term that a given cluster had before the story.
+    /// The highest log index and term in the cluster before the story. The story's indexes and terms are relative to
+    /// it.
     base: EntryId,
-    /// The first line after the beginning of the story.
+    /// The index of the first log line after the start of the story.
     first_line: LineIndex,
     entries: Entries,
-    /// The lines before this one are in `entries`.
+    /// The index of the first log line that has not been passed to `entries` yet.
     next_unread_line: LineIndex,
-    /// The links that the story has cut.
+    /// The one-way links between nodes that the story has cut.
     cut_links: BTreeSet<Direction>,
-    /// All messages wait in their senders.
+    /// Whether the nodes currently hold their outgoing messages.
     is_holding: bool,
-    /// The nodes whose messages wait, in the order in which the story made them send.
+    /// The nodes that have held messages, in the order of the commands that caused those messages.
     pending_senders: Vec<NodeId>,
-    /// The story has killed these nodes, and they receive nothing. But messages that they had sent before still wait in
-    /// them. So their processes are killed only after the next `deliver`.
+    /// The nodes that have crashed in the story, but whose processes are still running. They receive no messages, but
+    /// still hold the messages that they sent before the crash. They are therefore killed only after the next
+    /// `deliver`.
     pending_kills: Vec<NodeId>,
 }
 
 impl Interpreter<'_> {
-    /// Plays the story to its end. Returns the last term that the nodes had before the story.
+    /// Runs the story to its end. Returns the highest term in the cluster before the story.
     pub fn play(script: &Script, harness: &mut Harness) -> PlayResult<Term> {
         let mut interpreter = Interpreter {
             harness,
@@ -90,7 +95,8 @@ impl Interpreter<'_> {
         Ok(interpreter.base.term)
     }
 
-    /// Carries out one line. `next_delivers_all`: the next line lets all messages arrive, so they need not wait.
+    /// Executes one instruction. If `next_delivers_all` is set, the next instruction delivers all messages, so they
+    /// need not be held.
     fn execute(&mut self, instruction: &Instruction, next_delivers_all: bool) -> PlayResult {
         let may_send = !matches!(
             instruction,
@@ -146,8 +152,8 @@ impl Interpreter<'_> {
                 self.heal(&open_links)?;
                 self.cut(cut_links)
             }
-            // `play` has handled the first ones, and `Script::read` has refused the others. No line writes anything
-            // else.
+            // These instructions need no action here: `play` handles comments, questions, claims and `lab`, and
+            // `Script::read` rejects the unsupported ones. Every `Write` in a story matches an arm above.
             Instruction::Words(_)
             | Instruction::Question(..)
             | Instruction::Claim(_)
@@ -161,7 +167,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Switches all timers off, and notes where the story begins in the log of a given cluster.
+    /// Pauses all timers, deposes the leader unless `keeps_leader` is set, and records `base` and `first_line`.
     fn prepare(&mut self, keeps_leader: bool) -> PlayResult {
         self.harness.wait_until_caught_up()?;
         self.set_timers_enabled(&self.harness.running_nodes(), false)?;
@@ -181,8 +187,8 @@ impl Interpreter<'_> {
         Ok(status::leader(&self.statuses()?).map(|status| status.node))
     }
 
-    /// Makes the leader of a given cluster a follower. A restart is the last resort: in the log output it looks like
-    /// the dead-leader run.
+    /// Makes the leader, if any, step down. Restarting it is the last resort, because the log output would then look
+    /// like a leader crash.
     fn depose_leader(&mut self) -> PlayResult {
         if let (Some(leader), Some(quorum_timeout)) = (self.leader()?, self.harness.check_quorum_timeout) {
             self.harness
@@ -215,8 +221,9 @@ impl Interpreter<'_> {
         self.send_faults(nodes, |_| vec![Fault::Timer { runs: enabled }])
     }
 
-    /// Lets all messages arrive, with those that they cause. The messages of the first node in `pending_senders` arrive
-    /// first: so an election with several candidates ends as in virtual time.
+    /// Delivers all messages, including the messages that they trigger. In each round, the links of the nodes in
+    /// `pending_senders` are released in that order, so that an election with several candidates has the same result as
+    /// in the simulator.
     fn deliver_all(&mut self) -> PlayResult {
         let pending_senders = std::mem::take(&mut self.pending_senders);
         while self.is_holding && pending_senders.len() > 1 {
@@ -238,7 +245,7 @@ impl Interpreter<'_> {
         self.kill_pending()
     }
 
-    /// Sends the fault `action` for the messages that are held on these links.
+    /// Applies `action` to the held messages on these links.
     fn send_held_fault(&self, action: Held, links: &[Direction]) -> PlayResult {
         self.send_faults(&[&self.harness.running_nodes()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();
@@ -246,7 +253,7 @@ impl Interpreter<'_> {
         })
     }
 
-    /// Lets all messages wait from now on, or lets them arrive.
+    /// Starts holding all messages, or delivers the held messages and stops holding.
     fn set_holding(&mut self, is_holding: bool) -> PlayResult {
         if std::mem::replace(&mut self.is_holding, is_holding) == is_holding {
             return Ok(());
@@ -254,8 +261,8 @@ impl Interpreter<'_> {
         self.send_held_fault(if is_holding { Held::Hold } else { Held::Flow }, &self.members.links())
     }
 
-    /// The messages that wait on these links now arrive, or are lost. Several senders must first mark them. Otherwise
-    /// an answer that one of them causes could arrive as well.
+    /// Delivers or drops the messages that are currently held on these links. If there are several senders, each first
+    /// marks its held messages. Otherwise a reply to one of the delivered messages could be delivered too.
     fn release(&self, action: Held, links: &[Direction]) -> PlayResult {
         if links.iter().any(|link| link.0 != links[0].0) {
             self.send_held_fault(Held::Mark, links)?;
@@ -263,7 +270,7 @@ impl Interpreter<'_> {
         self.send_held_fault(action, links)
     }
 
-    /// From now on some percent of the messages on these links are lost.
+    /// Sets the percentage of messages that are dropped on these links.
     fn set_loss(&self, links: &[Direction], percent: u8) -> PlayResult {
         self.send_faults(&self.harness.running_nodes(), |node| {
             let peers = links.iter().filter(|link| link.0 == node).map(|link| link.1);
@@ -284,9 +291,9 @@ impl Interpreter<'_> {
         self.wait_until_connected()
     }
 
-    /// Can messages pass on this link, once the nodes in `restarting` have started again?
+    /// Returns true if the link should carry messages once the nodes in `restarting` have restarted.
     fn is_open(&self, link: &Direction, restarting: &[NodeId]) -> bool {
-        // The processes of some nodes run, although the story has killed them.
+        // A node's process may be running although the node has crashed in the story.
         let is_dead_but_running = |node| {
             self.pending_kills.contains(node)
                 || !self.harness.cluster_nodes.is_temporary() && self.harness.dead_nodes.contains_key(node)
@@ -295,7 +302,7 @@ impl Interpreter<'_> {
         !self.cut_links.contains(link) && !is_isolated(&link.0) && !is_isolated(&link.1)
     }
 
-    /// The links from these nodes and to them.
+    /// Returns the links from and to these nodes.
     fn links_of(&self, nodes: &[NodeId]) -> Vec<Direction> {
         let touches_nodes = |link: &Direction| nodes.contains(&link.0) || nodes.contains(&link.1);
         self.members.links().into_iter().filter(touches_nodes).collect()
@@ -316,7 +323,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Kills the processes of the nodes that the story has killed.
+    /// Kills the processes of the nodes in `pending_kills`.
     fn kill_pending(&mut self) -> PlayResult {
         let pending_kills = std::mem::take(&mut self.pending_kills);
         if pending_kills.is_empty() {
@@ -328,7 +335,7 @@ impl Interpreter<'_> {
         self.set_loss(&open, 0)
     }
 
-    /// Kills these nodes. In a given cluster they start again by themselves, and are cut off until the story starts
+    /// Kills these nodes. In an existing cluster they restart themselves, so they are isolated until the story restarts
     /// them.
     fn kill(&mut self, nodes: &[NodeId]) -> PlayResult {
         if self.harness.cluster_nodes.is_temporary() {
@@ -340,7 +347,7 @@ impl Interpreter<'_> {
         self.harness.kill(nodes, Some(RESTART_DELAY))?;
         self.harness.start(nodes)?;
         self.set_timers_enabled(nodes, false)?;
-        // Only the new processes have lost their faults.
+        // The restart has cleared the faults of the killed nodes only, so cut their outgoing links again.
         links.retain(|link| nodes.contains(&link.0));
         self.set_loss(&links, 100)?;
         self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
@@ -354,13 +361,13 @@ impl Interpreter<'_> {
         let (open, closed): (Vec<Direction>, Vec<Direction>) =
             self.links_of(nodes).into_iter().partition(|link| self.is_open(link, nodes));
         if !self.harness.cluster_nodes.is_temporary() {
-            // Nodes of a given cluster run already, but are cut off. The others see that a node is back only when it
-            // connects again, so its process must start again.
+            // In an existing cluster, the nodes are already running, but isolated. Their peers detect the restart only
+            // through a new connection, so the processes must be restarted again.
             self.set_loss(&open, 0)?;
             self.harness.kill(nodes, Some(RESTART_DELAY))?;
         }
         self.harness.start(nodes)?;
-        // A node that starts again has no faults.
+        // A restart clears a node's faults, so inject them again.
         self.set_timers_enabled(nodes, false)?;
         if self.is_holding {
             self.send_held_fault(Held::Hold, &self.links_of(nodes))?;
@@ -369,14 +376,15 @@ impl Interpreter<'_> {
         self.wait_until_connected()
     }
 
-    // ---- time ----------------------------------------------------------------------------------
+    // ---- timers and waiting --------------------------------------------------------------------
 
     fn statuses(&mut self) -> PlayResult<Vec<NodeStatus>> {
         let nodes = self.harness.running_nodes();
         self.harness.wait_for("the nodes to answer", &|harness| harness.statuses(&nodes))
     }
 
-    /// Waits until no new line comes. If the nodes answer late, the machine is busy, and this waits longer.
+    /// Waits until the nodes log nothing for [`SETTLE_TIME`]. Keeps waiting if their status replies are slow, because
+    /// the machine is then overloaded.
     fn wait_until_idle(&mut self) -> PlayResult {
         let deadline = Instant::now() + self.harness.options.timeout;
         loop {
@@ -395,14 +403,14 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Has a line come, from this index on, that does more than confirm a fault?
+    /// Returns true if any line from index `since` onwards is not just the confirmation of a fault.
     fn has_activity_since(&self, since: LineIndex) -> bool {
         self.harness
             .lines_since(since)
             .any(|(_, event, _)| event.is_none_or(|event| !matches!(event.fact, Fact::Fault { .. })))
     }
 
-    /// Waits until all nodes that can hear each other are connected.
+    /// Waits until every pair of running nodes is connected, unless a link between them is cut.
     fn wait_until_connected(&mut self) -> PlayResult {
         let (nodes, cut_links) = (self.harness.running_nodes(), &self.cut_links);
         self.harness.wait_for("the nodes to connect", &|harness| {
@@ -415,11 +423,12 @@ impl Interpreter<'_> {
         })
     }
 
+    /// Triggers a heartbeat if the node is the leader, and otherwise an election timeout.
     fn fire_timer(&mut self, node: NodeId) -> PlayResult {
         let since = self.harness.checkpoint()?;
         if self.statuses()?.iter().any(|status| status.node == node && status.leads()) {
             self.set_timers_enabled(&[node], true)?;
-            // A leader without a connection sends no heartbeat, so this wait has a time limit.
+            // A leader with no connected peer sends no heartbeat, so this wait needs a deadline.
             let (is_heartbeat, deadline) = (
                 |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. }),
                 Instant::now() + self.harness.heartbeat_interval * 2,
@@ -429,7 +438,7 @@ impl Interpreter<'_> {
             }
             return self.set_timers_enabled(&[node], false);
         }
-        // Voters refuse a pre-vote for two heartbeats after they have heard a leader (thesis §9.6).
+        // Voters deny a pre-vote for two heartbeat intervals after a message from a leader (Ongaro's thesis, §9.6).
         self.harness.wait_for_leader_silence(self.harness.heartbeat_interval * 2)?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
         let is_campaigning = |event: &Event| event.role != Role::Follower && !matches!(event.fact, Fact::Fault { .. });
@@ -440,7 +449,8 @@ impl Interpreter<'_> {
 
     // ---- clients and claims --------------------------------------------------------------------
 
-    /// Sends a write to the node, and waits until the node has it: the next line of the story may need the entry.
+    /// Sends a write to the node, and waits until the node appends or answers it, because the next command may depend
+    /// on the entry.
     fn write(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let since = self.harness.checkpoint()?;
         self.send_request(node, instruction, request)?;
@@ -450,7 +460,8 @@ impl Interpreter<'_> {
         })
     }
 
-    /// Sends a request to the node, in a thread: the answer may come much later, or never.
+    /// Sends a request from a separate thread, because the reply may arrive much later or never. The reply is recorded
+    /// as a log line from [`CLIENT_ID`].
     fn send_request(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let (address, timeout) = (self.harness.address(node).to_string(), self.harness.options.timeout);
         let (name, sender) = (instruction.request(), self.harness.cluster_nodes.sender());
@@ -464,7 +475,7 @@ impl Interpreter<'_> {
 
     fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
         let claim = claim.offset_by(self.base);
-        // Some claims also need the lines before the story.
+        // A claim that runs the safety checker also needs the log lines from before the story.
         let first_line = if claim.asks_judge() { 0 } else { self.first_line };
         let deadline = Instant::now() + self.harness.options.timeout;
         let mut last_line_at = Instant::now();
@@ -498,7 +509,7 @@ impl Interpreter<'_> {
     }
 }
 
-/// The answer to a client, in the words of claims.
+/// Formats a node's response as the text that claims about clients match against.
 fn format_response(page: Result<Page, NoAnswer>) -> String {
     let page = match page {
         Ok(page) => page,

@@ -1,4 +1,5 @@
-//! Prints the progress of a scenario: comments, steps, and each assertion with the log lines that prove it.
+//! Prints the progress of a scenario, which runs a story (a text script) on real nodes. The output shows the story's
+//! comments and commands, and each claim (assertion) with the log lines that satisfy it.
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -11,38 +12,38 @@ use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
 use crate::terminal::width::{columns, wrap};
 
-/// The most columns of a paragraph.
+/// The maximum width of a paragraph, in columns.
 const MAX_PARAGRAPH_WIDTH: usize = 96;
-/// Longer log lines are cut.
+/// Longer log lines are truncated.
 const MAX_LOG_LINE_WIDTH: usize = 150;
 
-/// The longest answer that a user may type, in bytes.
+/// The maximum length of a line of user input.
 pub const MAX_INPUT_BYTES: u64 = 1000;
 
-/// If more lines than this are alike, the last ones are only counted.
+/// A longer list of similar log lines is collapsed: the first lines are printed, followed by a count of the rest.
 const MAX_SIMILAR_LINES: usize = 3;
 
 pub struct Narrator {
-    /// Gets the text in place of standard output.
+    /// If set, receives the text instead of standard output.
     collector: Option<Sender<String>>,
     colors: bool,
-    /// Only the verdict is shown.
+    /// If set, only PASS and FAIL lines are printed.
     quiet: bool,
-    /// A person at a terminal can press Enter.
+    /// If set, a quiz question waits for Enter before the answer is shown.
     is_interactive: bool,
-    /// The columns of a paragraph.
+    /// The width of a paragraph, in columns.
     width: usize,
 }
 
 impl Narrator {
-    /// Writes to standard output.
+    /// Creates a narrator that writes to standard output.
     pub fn new(quiet: bool) -> Narrator {
         let width = columns().map_or(MAX_PARAGRAPH_WIDTH, |columns| MAX_PARAGRAPH_WIDTH.min(columns as usize));
         let is_interactive = !quiet && io::stdin().is_terminal() && io::stdout().is_terminal();
         Narrator { collector: None, colors: palette::use_colors(), quiet, is_interactive, width }
     }
 
-    /// Sends its text, without colours, to the receiver.
+    /// Creates a narrator that sends its text, without colours, to the returned receiver.
     pub fn capturing() -> (Narrator, Receiver<String>) {
         let (sender, receiver) = channel();
         let collector = Some(sender);
@@ -54,7 +55,7 @@ impl Narrator {
 
     fn write(&self, text: &str) -> Result<(), Failure> {
         let Some(collector) = &self.collector else { return print(text) };
-        // An error means that nobody needs the text any more.
+        // An error means that the receiver was dropped, so the text is no longer needed.
         let _ = collector.send(text.to_string());
         Ok(())
     }
@@ -63,11 +64,11 @@ impl Narrator {
         if self.quiet { Ok(()) } else { self.write(text) }
     }
 
+    /// Applies an ANSI style if colours are enabled. The codes are 1 (bold), 31 (red), 32 (green) and 36 (cyan).
     fn paint(&self, sgr_code: &str, text: &str) -> String {
         if self.colors { format!("\x1b[{sgr_code}m{text}\x1b[0m") } else { text.to_string() }
     }
 
-    /// The name of the scenario and its subject.
     pub fn print_title(&self, name: &str, description: &str) -> Result<(), Failure> {
         let separator = if description.is_empty() { "" } else { ": " };
         self.print(&format!("{}{separator}{description}\n", self.paint("1", name)))
@@ -77,14 +78,14 @@ impl Narrator {
         self.print(&format_paragraph(text, "   ", self.width))
     }
 
-    /// A comment of the story.
     pub fn print_comment(&self, text: &str) -> Result<(), Failure> {
         self.print(&format!("\n{}", format_paragraph(text, "   ", self.width)))
     }
 
-    /// A question of the story. The first answer is the right one. On a terminal it appears after Enter.
+    /// Prints a quiz question, its choices and the correct answer, which is `choices[0]`. In interactive mode, waits
+    /// for Enter before it prints the answer.
     pub fn ask_question(&self, question: &str, choices: &[String]) -> Result<(), Failure> {
-        // Sorted, so that the place does not show which answer is right.
+        // Sort the choices, so that their order does not reveal the correct one.
         let mut sorted: Vec<&str> = choices.iter().map(String::as_str).collect();
         sorted.sort_unstable();
         self.print_comment(question)?;
@@ -98,30 +99,29 @@ impl Narrator {
         self.print_paragraph(&format!("The answer: {correct}."))
     }
 
-    /// A command after its prompt: `>` for a line of the story, `$` for the reader's shell.
+    /// Prints a command after a prompt: `>` for a story command, or `$` for a suggested shell command.
     pub fn command(&self, prompt: char, command: &str) -> Result<(), Failure> {
         self.print(&format!("   {}\n", self.paint("36", &format!("{prompt} {command}"))))
     }
 
-    /// The answer of a command.
+    /// Prints an indented line, such as the output of a command.
     pub fn print_output(&self, text: &str) -> Result<(), Failure> {
         self.print(&format!("     {text}\n"))
     }
 
-    /// A claim that holds.
     pub fn print_passed_claim(&self, claim: &str) -> Result<(), Failure> {
         let text = format_paragraph(claim, "     ", self.width);
         self.print(&format!("   {} {}", self.paint("32", "✓"), text.trim_start()))
     }
 
-    /// Lines of the nodes' logs.
+    /// Prints log lines of the nodes, collapsing repetitive lines and truncating long lines.
     pub fn print_log_lines(&self, lines: &[&WatchedLine]) -> Result<(), Failure> {
         let should_collapse = lines.len() > MAX_SIMILAR_LINES && lines.iter().all(|line| is_repetitive(line));
         let (visible, hidden) = lines.split_at(if should_collapse { MAX_SIMILAR_LINES - 1 } else { lines.len() });
         let mut text = String::new();
         for line in visible {
             text.push_str("       ");
-            // A line that is cut cannot be coloured.
+            // Truncated lines are printed without colours.
             match line.text().chars().count() <= MAX_LOG_LINE_WIDTH {
                 true => line.write_to(&mut text, self.colors),
                 false => text.push_str(&format!("{}\n", truncate_line(line))),
@@ -143,17 +143,17 @@ impl Narrator {
     }
 }
 
-/// The text of the line, cut if it is too long.
+/// Returns the text of the line, truncated to [`MAX_LOG_LINE_WIDTH`] characters.
 pub fn truncate_line(line: &WatchedLine) -> String {
     cut(line.text(), MAX_LOG_LINE_WIDTH)
 }
 
-/// Is this a line that all nodes log in the same way, one after the other?
+/// Returns true for the kinds of line that all nodes log with nearly the same text.
 fn is_repetitive(line: &WatchedLine) -> bool {
     matches!(line.event().map(|event| &event.fact), Some(Fact::Commit { .. } | Fact::Fault { .. }))
 }
 
-/// The text in lines of this width, each after `indent`.
+/// Wraps the text to `width` columns, including the `indent` at the start of each line.
 fn format_paragraph(text: &str, indent: &str, width: usize) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let lines = wrap(&text, width.saturating_sub(indent.len()).max(1)).into_iter().filter(|line| !line.is_empty());

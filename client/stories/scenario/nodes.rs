@@ -1,5 +1,5 @@
-//! Manages the nodes of a scenario: either a temporary cluster of local processes, or a running cluster that the user
-//! specifies.
+//! Manages the nodes on which a scenario (a scripted test) runs: either a temporary cluster of child processes, or an
+//! existing cluster that the user specifies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -17,36 +17,36 @@ use crate::net::temp_dir::TempDir;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// The most lines that may wait here. After that the nodes wait.
+/// The maximum number of queued log lines. When the queue is full, the threads that read the nodes' output block.
 const QUEUE_CAPACITY: usize = 20_000;
-/// The ports of own nodes. A node that starts again must find its port free. So they are below the ports that the
-/// system gives to outgoing connections, and each scenario has a block of them: it listens on the first one until it
-/// ends.
+/// The start of the port range for temporary clusters. A restarted node needs its port to be still free, so the range
+/// is below the system's ephemeral ports. Each scenario reserves one block of ports by listening on the block's first
+/// port.
 const FIRST_PORT: u16 = 30_000;
 const PORTS_PER_BLOCK: u16 = 10;
 const PORT_BLOCKS: u64 = 270;
 
 pub struct ScenarioNodes {
     pub cluster: Cluster,
-    /// `None`: the nodes belong to a cluster that the user has named.
+    /// `None` for an existing cluster.
     temporary: Option<TemporaryCluster>,
     receiver: Receiver<FeedItem>,
     sender: SyncSender<FeedItem>,
 }
 
-/// The processes of this scenario.
+/// A cluster of child processes that exists only for one scenario.
 struct TemporaryCluster {
     settings: Vec<String>,
     /// Must be declared before `data_dir`: fields are dropped in declaration order, and the processes must exit before
     /// their data is deleted.
     processes: BTreeMap<NodeId, Process>,
     data_dir: TempDir,
-    /// Reserves the ports.
+    /// Reserves the block of ports until it is dropped.
     _port_reservation: TcpListener,
 }
 
 impl ScenarioNodes {
-    /// `size` own nodes with these settings; none of them runs yet.
+    /// Creates a temporary cluster of `size` nodes with these settings. Does not start the nodes.
     pub fn temporary(size: u64, settings: Vec<String>) -> Result<ScenarioNodes, Failure> {
         let mut rng = Random::from_os();
         let (reservation, cluster) =
@@ -66,15 +66,15 @@ impl ScenarioNodes {
         Ok(ScenarioNodes { cluster, temporary: Some(temporary), receiver, sender })
     }
 
-    /// The nodes of a running cluster. This waits until it is connected to each of them, to hear its lines.
+    /// Attaches to an existing cluster, and waits until the log output of each reachable node is being streamed.
     pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
-        // The user's list need not be in the order of the nodes.
+        // The user's address list need not be ordered by node id, so take the ids from the replies.
         let polled = poll_all(options);
         let addresses: Vec<String> =
             polled.iter().map(|member| format!("{}={}", member.node.0, member.address)).collect();
         let cluster = Cluster::parse(&addresses.join(",")).map_err(Failure::Usage)?;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-        // A thread that watches a dead node would go on after the scenario, until that node is back.
+        // Watch only reachable nodes. The thread for a stopped node would outlive the scenario until the node restarts.
         let mut pending: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
         watch(cluster.members().filter(|(node, _)| pending.contains(node)), false, &sender)?;
         while !pending.is_empty() {
@@ -89,18 +89,18 @@ impl ScenarioNodes {
         self.temporary.is_some()
     }
 
-    /// Threads of the scenario can add lines of their own.
+    /// Returns a sender with which other threads can add lines to the queue.
     pub fn sender(&self) -> SyncSender<FeedItem> {
         self.sender.clone()
     }
 
-    /// The next item, if there is one within this time.
+    /// Returns the next item, or `None` on timeout.
     pub fn receive(&self, timeout: Duration) -> Option<FeedItem> {
-        // This side holds a sender too, so the channel never closes.
+        // `self` holds a sender, so the channel is never disconnected.
         self.receiver.recv_timeout(timeout).ok()
     }
 
-    /// Starts an own node.
+    /// Starts a node of a temporary cluster. Does nothing for an existing cluster.
     pub fn start(&mut self, node: NodeId) -> Result<(), Failure> {
         let Some(temporary) = &mut self.temporary else { return Ok(()) };
         let arguments = arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.settings);
@@ -108,19 +108,20 @@ impl ScenarioNodes {
         Ok(())
     }
 
-    /// Kills an own node with `kill -9`.
+    /// Kills a node of a temporary cluster, like `kill -9`. Does nothing for an existing cluster.
     pub fn kill(&mut self, node: NodeId) {
         if let Some(process) = self.temporary.as_mut().and_then(|temporary| temporary.processes.get_mut(&node)) {
             process.kill();
         }
     }
 
-    /// Whether an own process of this node runs, or its last lines may still come.
+    /// Returns true if the node has a child process that has not been reaped, so more of its log lines may arrive.
     pub fn has_process(&self, node: NodeId) -> bool {
         self.temporary.as_ref().is_some_and(|temporary| temporary.processes.contains_key(&node))
     }
 
-    /// Removes an own process that has ended. Returns how it ended, if not by [`ScenarioNodes::kill`].
+    /// Reaps the node's exited child process. Returns a description of the exit status, unless the process was stopped
+    /// by [`ScenarioNodes::kill`].
     pub fn reap_exited(&mut self, node: NodeId) -> Option<String> {
         let mut process = self.temporary.as_mut()?.processes.remove(&node)?;
         let was_killed = !process.is_running();
@@ -129,7 +130,8 @@ impl ScenarioNodes {
     }
 }
 
-/// Free ports: this program holds the first, and the nodes get those after it.
+/// Tries to reserve a random block of ports. Returns the listener on its first port, and a cluster that uses the
+/// following ports.
 fn reserve_port_block(rng: &mut Random, size: u64) -> Option<(TcpListener, Cluster)> {
     let first_port = FIRST_PORT + PORTS_PER_BLOCK * rng.below(PORT_BLOCKS) as u16;
     let reservation = TcpListener::bind(("127.0.0.1", first_port)).ok()?;

@@ -1,21 +1,21 @@
-//! Parses a story, and checks that it can run on real processes.
+//! Parses a story (a text script for a cluster), and checks that it can run on real node processes.
 
 use raft_lab::play::{self, Instruction, Line, Story};
 use raft_lab::text::number;
 use raft_lab::types::EntryId;
 use raft_lab::types::field::real_id;
 
-/// A story that processes can play: [`Script::read`] has played it in virtual time, and refuses commands that processes
-/// cannot carry out.
+/// A story that can run on real processes. [`Script::read`] validates it by running it in the simulator, and rejects
+/// the commands that only the simulator supports.
 pub struct Script {
-    /// The name of the story, or the file that the user has named.
+    /// The name of the built-in story, or of the user's file.
     pub name: String,
-    /// The comment at its beginning.
+    /// The comment at the start of the story.
     pub description: String,
     pub size: u64,
-    /// `None`: it can be played with pre-vote and without.
+    /// The pre-vote setting that the story requires, or `None` if it works with either.
     pub pre_vote: Option<bool>,
-    /// The leader of a given cluster stays. Otherwise the story begins without a leader.
+    /// If set, an existing cluster keeps its leader. Otherwise the leader is deposed before the story starts.
     pub keeps_leader: bool,
     pub lines: Vec<Line>,
 }
@@ -50,8 +50,8 @@ impl Script {
     }
 }
 
-/// The narration of a story on a cluster whose log already ends with `base`: `term 2`, `t2`, `index 2` and `2@1` count
-/// on from there, as in claims.
+/// Adds the term and index of `base` to those in `text`, written as `term 2`, `t2`, `index 2` or `2@1`. This adapts a
+/// story's comments to a cluster whose log already ends at `base`. The story's assertions are offset in the same way.
 pub fn renumber(text: &str, base: EntryId) -> String {
     let mut previous = "";
     let words = text.split(' ').map(|token| {

@@ -1,8 +1,8 @@
-//! Forces an election that no candidate wins (§5.2), for `client split-vote` and the page's *Split vote* button.
+//! Forces an election that no candidate wins (§5.2), for `client split-vote` and the *Split vote* button of the web UI.
 //!
-//! The steps are generated as an ordinary story. All candidates request votes before any request is delivered, and each
-//! voter receives the request of its assigned candidate first. This spreads the votes evenly. The old leader receives
-//! no request, and no candidate reaches a majority without its vote.
+//! The steps are generated as an ordinary story (a text script for a cluster). All candidates request votes before any
+//! request is delivered, and each voter receives the request of its assigned candidate first. This spreads the votes
+//! evenly. The old leader receives no request, and no candidate reaches a majority without the old leader's vote.
 
 use std::time::{Duration, Instant};
 
@@ -19,19 +19,19 @@ use crate::net::status::{leader, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// The heartbeat interval of the lab.
+/// The nodes' default heartbeat interval.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What each running node does.
+/// The role of each running node in the split vote.
 struct SplitVote {
     leader: Option<NodeId>,
     candidates: Vec<NodeId>,
-    /// They vote for one of the candidates.
+    /// The followers that vote for one of the candidates.
     voters: Vec<NodeId>,
 }
 
-/// Splits the vote in a running cluster, ends the faults, and waits for the election that has a winner. The candidates
-/// are the `requested` nodes, or all but the leader.
+/// Forces a split vote in a running cluster, removes the injected faults, and waits until a leader is elected. The
+/// candidates are the `requested` nodes or, if that list is empty, all running followers.
 pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
     let split = SplitVote::choose(options, requested)?;
     let size = options.cluster.size();
@@ -44,12 +44,13 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
     harness.dead_nodes =
         harness.running_nodes().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
     let result = Interpreter::play(&script, &mut harness);
-    // The cluster must go on, even after a failure.
+    // Remove the faults even if the story failed, so that the cluster keeps working.
     let heal_result = harness.heal();
     let to_failure = |error| match error {
         PlayError::Violation(reason) => Failure::Failed(reason),
         PlayError::Failed(failure) => failure,
     };
+    // The split vote takes place in the term after the one that `play` returns.
     let term = result.map_err(|error| match error {
         PlayError::Violation(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
             let start_hint = options.runner().start_hint(&Vec::from_iter(harness.dead_nodes.keys().copied()));
@@ -61,7 +62,7 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
     let started_at = Instant::now();
     let elected = harness.wait_for("the next leader", &|harness| harness.leader().filter(|leader| leader.1 > term));
     let (leader, next_term) = elected.map_err(to_failure)?;
-    // Released versions promise the wording of the last line to programs.
+    // Do not reword the last line: scripts may parse it, and released versions guarantee its format.
     harness.narrator.print(&format!(
         "\nSplit vote in term {term}: {} voted for themselves, and none got a majority.\n\
          {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
@@ -111,7 +112,8 @@ impl SplitVote {
         }
         lines.push("# Next: the candidates time out before any RequestVote arrives.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
-        // First the pre-vote, then the vote. In both, each voter hears its own candidate first.
+        // The same round is delivered twice, for the pre-vote and the vote. Each voter receives its assigned
+        // candidate's request first.
         let preferred_links: Vec<String> = candidates.iter().cycle().zip(voters).map(format_link).collect();
         let round = [preferred_links.join(" "), format_links(candidates, &others), format_links(&others, candidates)];
         let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
