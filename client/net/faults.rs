@@ -124,6 +124,10 @@ mod tests {
         assert_eq!(format_groups(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
         assert_eq!(format_groups(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
         assert_eq!(format_groups(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
+    }
+
+    #[test]
+    fn invalid_partition_is_rejected() {
         for (words, expected) in [
             (&["1,2", "2"][..], "node_2 is given twice"),
             (&["1,1"], "node_1 is given twice"),

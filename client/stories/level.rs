@@ -134,6 +134,11 @@ mod tests {
             let error = find(&story).unwrap_err();
             assert!(error.contains(expected), "{story}: {error}");
         }
+    }
+
+    #[test]
+    fn min_moves_come_from_level_not_from_story() {
+        let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
         assert_eq!(
             find(&twins.replace("goal 6", "goal 60")),
             Ok(("twins", Some(6))),

@@ -109,11 +109,23 @@ mod tests {
             assert_eq!(address(text), format!("story.{link}"), "{text}");
             assert_eq!(decode(&address(text)).as_deref(), Some(text));
         }
+    }
+
+    #[test]
+    fn handwritten_link_decodes_without_escapes() {
         let handwritten = "story.lab.3.pre-vote=off..cut.*-to-3..partition.1.|.2.3..append.1.\"x\"";
         let text = "lab 3 pre-vote=off\ncut *->3\npartition 1 | 2 3\nappend 1 \"x\"";
         assert_eq!(decode(handwritten).as_deref(), Some(text));
+    }
+
+    #[test]
+    fn pasted_link_decodes_despite_added_characters() {
         let pasted = "story%2Elab.3..time\u{200b}r.1).";
         assert_eq!(decode(pasted).as_deref(), Some("lab 3\ntimer 1"));
+    }
+
+    #[test]
+    fn encoding_drops_blank_lines_and_surrounding_spaces() {
         assert_eq!(address("\r\n\n lab 3 \r\ntimer 1\n"), "story.lab.3..timer.1");
     }
 

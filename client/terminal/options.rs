@@ -415,10 +415,18 @@ mod tests {
         ] {
             assert_eq!(parse_args(args).err().as_deref(), Some(expected));
         }
+    }
+
+    #[test]
+    fn unknown_flag_error_suggests_similar_flag() {
         let error = parse_args(&["say", "--form", "1"]).err().unwrap_or_default();
         assert!(error.starts_with("unknown option \"--form\" for say; did you mean --from?"), "{error}");
         let error = parse_args(&["say", "--index", "1"]).err().unwrap_or_default();
         assert!(error.starts_with("unknown option \"--index\" for say; did you mean --from?"), "{error}");
+    }
+
+    #[test]
+    fn stop_and_start_errors_suggest_docker_and_console_commands() {
         for (args, expected) in [
             (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
             (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
@@ -430,8 +438,16 @@ mod tests {
                 format!("unknown command {:?}; run {expected} in the terminal of `client cluster`", args[0])
             );
         }
+    }
+
+    #[test]
+    fn unknown_flag_error_lists_all_flags_if_none_is_similar() {
         let error = parse_args(&["say", "--x", "1"]).err().unwrap_or_default();
         assert!(error.starts_with("unknown option \"--x\" for say; expected --cluster, --timeout, --help, --from"));
+    }
+
+    #[test]
+    fn number_with_plus_sign_is_rejected() {
         let (_, arguments) = parse_args(&["say", "--from", "+1"]).unwrap();
         assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(error))
             if error == "--from: expected a number from 1 to 9, got \"+1\""));
