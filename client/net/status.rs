@@ -56,7 +56,12 @@ pub struct NodeDetails {
 impl PolledNode {
     pub fn details(&mut self) -> NodeDetails {
         let faults = self.connection.as_mut().and_then(active_faults);
-        NodeDetails { faults, syncing: self.syncing(), busy: self.busy_reason(), missing_entry: self.missing_entry() }
+        NodeDetails {
+            faults,
+            syncing: self.syncing(),
+            busy: self.query_busy_reason(),
+            missing_entry: self.query_missing_entry(),
+        }
     }
 
     /// Returns how long the node's current disk sync has been running. Returns `None` if the node does not reply, or if
@@ -67,14 +72,14 @@ impl PolledNode {
 
     /// Returns the reason if the node rejects all requests as "busy". Tests this with a `session` request, which has no
     /// side effects, is not logged, and does not wait for the disk.
-    fn busy_reason(&mut self) -> Option<String> {
+    fn query_busy_reason(&mut self) -> Option<String> {
         let answer = self.request(&Request::Session)?;
         if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
     }
 
     /// Returns the id of the committed entry that the node has lost. The id is the last word of the error with which
     /// the node rejects a local read.
-    fn missing_entry(&mut self) -> Option<EntryId> {
+    fn query_missing_entry(&mut self) -> Option<EntryId> {
         self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
         let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
         EntryId::read(answer.why_not_ready()?.rsplit(' ').next()?)

@@ -464,8 +464,8 @@ mod tests {
 
     #[test]
     fn version_is_only_recognized_before_the_command() {
-        for args in ["--version", "-V", "version"] {
-            assert_eq!(parse_args(&[args]).err().as_deref(), Some("version"));
+        for argument in ["--version", "-V", "version"] {
+            assert_eq!(parse_args(&[argument]).err().as_deref(), Some("version"));
         }
         assert_eq!(parse_args(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
     }
