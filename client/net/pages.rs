@@ -294,8 +294,8 @@ fn describe_copy(status: &NodeStatus, Seen { applied, heard: since_contact }: Se
     format!("{}'s local copy ({role}, term {}): applied through {applied}, {contact}", status.node, status.term)
 }
 
-/// Returns a line about the committed entries after index `applied`, and one about the rest of the node's log. Each is
-/// omitted if there are no such entries.
+/// Describes the entries that a local read omits: one line for the committed entries after index `applied`, and one for
+/// the rest of the node's log. A line is left out if there are no such entries.
 fn describe_lag(status: &NodeStatus, applied: Index) -> String {
     let (commit, last) = (status.leader_commit.max(applied), status.last.index);
     let entries = |count| format!("{count} {}", if count == 1 { "entry" } else { "entries" });

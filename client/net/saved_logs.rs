@@ -1,4 +1,5 @@
-//! Reads the saved log output of a run, from files or standard input.
+//! Reads the saved log output of a run, from files or standard input. Each log line may end with a *mark*: its line
+//! number and a checksum.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,8 +41,7 @@ fn to_failure(error: Unreadable) -> Failure {
     })
 }
 
-/// Formats the error for input that has no valid log lines, and suggests a fix. The message may mention *marks*, the
-/// line number and checksum at the end of each log line.
+/// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
     let save_command = "docker compose logs --no-color > run.log";
     let problem = match (logs.run_on, logs.holes.first()) {

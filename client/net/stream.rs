@@ -19,7 +19,7 @@ pub struct Stream {
 
 impl Stream {
     pub fn new(socket: TcpStream, timeout: Duration) -> Stream {
-        // This fails only for an invalid descriptor.
+        // `set_nonblocking` fails only for an invalid file descriptor.
         let _ = socket.set_nonblocking(socket::is_timeout_fatal());
         socket::set_nodelay(&socket);
         socket::set_read_timeout(&socket, Some(timeout));

@@ -37,7 +37,7 @@ impl TempDir {
         command.arg(CLEANUP_ARGUMENT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        // DETACHED_PROCESS: without a console, it receives neither Ctrl-C nor the closing of the window.
+        // DETACHED_PROCESS: the child has no console, so neither Ctrl-C nor closing the window terminates it.
         #[cfg(windows)]
         std::os::windows::process::CommandExt::creation_flags(&mut command, 0x8);
         let mut cleanup_process = command.spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
