@@ -6,6 +6,8 @@
 
 pub(crate) mod line;
 pub mod mark;
+#[doc(hidden)]
+pub mod notice;
 pub mod order;
 // An unused rate limiter for log lines, kept for compatibility.
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::template::{TemplateField, consume_literal, parse_template, write_template};
+use super::template::{TemplateField, template_table};
 use crate::types::{EntryId, NodeId, Term};
 
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
@@ -59,7 +59,7 @@ pub enum Reason {
     Reset,
     /// `it has connected again`. The peer opened a new connection.
     ConnectedAgain,
-    /// Any other text, including that of a truncated line. No code interprets it.
+    /// Any other text, including that of a truncated line.
     Other(String),
 }
 
@@ -79,42 +79,7 @@ impl TemplateField for Address {
     }
 }
 
-/// Generates the formatter and the parser from a table. Each row has a variant and the template of its text (see
-/// template.rs for the syntax). `Other` has no row.
-macro_rules! reasons {
-    ($($reason:ident $fields:tt = [$($element:tt)+];)+) => {
-        impl fmt::Display for Reason {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                match self {
-                    $(Reason::$reason $fields => {
-                        write_template!(f (): $($element)+);
-                    })+
-                    Reason::Other(text) => f.write_str(text)?,
-                }
-                Ok(())
-            }
-        }
-
-        /// Parses a reason, using the first row that matches.
-        fn parse_reason(input: &str) -> Option<Reason> {
-            $(
-                let parse_row = |text: &mut &str| {
-                    parse_template!(text (): $($element)+);
-                    text.is_empty().then_some(Reason::$reason $fields)
-                };
-                if let Some(reason) = parse_row(&mut &*input) {
-                    return Some(reason);
-                }
-            )+
-            None
-        }
-
-        #[cfg(test)]
-        const ROW_COUNT: usize = [$(stringify!($reason)),+].len();
-    };
-}
-
-reasons! {
+template_table! { Reason:
     NoHeartbeat { quiet } = ["no heartbeat for " quiet];
     NoMajority { since } = ["no majority for " since];
     PreVotes { votes, size } = [(votes size) " would vote for it"];
@@ -138,13 +103,14 @@ reasons! {
     Closed {} = ["closed by it"];
     Reset {} = ["connection reset by peer"];
     ConnectedAgain {} = ["it has connected again"];
+    _ = Other;
 }
 
 impl From<String> for Reason {
     /// Parses a reason. Text that matches no other variant exactly becomes [`Reason::Other`].
     fn from(text: String) -> Reason {
-        let reason = parse_reason(&text).filter(|reason| reason.to_string() == text);
-        reason.unwrap_or(Reason::Other(text))
+        let reason = Reason::matching_rows(&text).find_map(|(reason, rest)| rest.is_empty().then_some(reason));
+        reason.filter(|reason| reason.to_string() == text).unwrap_or(Reason::Other(text))
     }
 }
 
@@ -201,7 +167,7 @@ mod tests {
             (Reason::Reset, "connection reset by peer"),
             (Reason::ConnectedAgain, "it has connected again"),
         ];
-        assert_eq!(examples.len(), ROW_COUNT, "each row of the table needs an example here");
+        assert_eq!(examples.len(), Reason::ROW_COUNT, "each row of the table needs an example here");
         for (reason, text) in examples {
             assert_eq!(reason.to_string(), text);
             assert_eq!(Reason::from(text.to_owned()), reason);

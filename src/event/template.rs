@@ -72,6 +72,43 @@ macro_rules! parse_template {
     };
 }
 
+/// Generates `Display` and a parser for an enum. Each row has a variant and its template. An optional last row names a
+/// variant whose only field is printed unchanged, and is never parsed.
+macro_rules! template_table {
+    ($type:ident: $($variant:ident {$($fields:tt)*} = [$($element:tt)+];)+ $(_ = $verbatim:ident;)?) => {
+        impl fmt::Display for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                use super::template::write_template;
+                match self {
+                    $($type::$variant {$($fields)*} => {
+                        write_template!(f (): $($element)+);
+                    })+
+                    $($type::$verbatim(text) => f.write_str(text)?,)?
+                }
+                Ok(())
+            }
+        }
+
+        impl $type {
+            #[cfg(test)]
+            const ROW_COUNT: usize = [$(stringify!($variant)),+].len();
+
+            /// Parses the start of `input` with each row in turn. Returns the matches, each with the remaining text.
+            fn matching_rows(input: &str) -> impl Iterator<Item = ($type, &str)> {
+                use super::template::{consume_literal, parse_template};
+                const PARSERS: &[fn(&mut &str) -> Option<$type>] = &[$(|text| {
+                    parse_template!(text (): $($element)+);
+                    Some($type::$variant {$($fields)*})
+                }),+];
+                PARSERS.iter().filter_map(move |parse| {
+                    let mut rest = input;
+                    Some((parse(&mut rest)?, rest))
+                })
+            }
+        }
+    };
+}
+
 /// Consumes the prefix `expected`.
 pub(super) fn consume_literal(text: &mut &str, expected: &str) -> Option<()> {
     *text = text.strip_prefix(expected)?;
@@ -126,7 +163,7 @@ macro_rules! template_fields {
     )+};
 }
 
-pub(super) use {parse_template, template_fields, write_template};
+pub(super) use {parse_template, template_fields, template_table, write_template};
 
 template_fields! {
     u64: "{}" |text| number(consume_word(text));

@@ -13,6 +13,7 @@
 use std::collections::BTreeSet;
 
 use super::state::{MissingEntry, Raft, SavedCommit, State};
+use crate::event::notice::Notice;
 use crate::event::{Fact, Reason};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
@@ -39,7 +40,7 @@ impl Raft {
     pub(super) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
         match self.missing_entry() {
             Some(missing) if !self.config.rules.up_to_date(last, missing) => {
-                Err(Reason::Other(format!("its log ends at {last}, but {missing} is committed")))
+                Err(Reason::Other(Notice::CandidateLacksEntry { last, missing }.to_string()))
             }
             _ => Ok(()),
         }
@@ -81,13 +82,10 @@ impl Raft {
         let is_reported = std::mem::replace(&mut missing.is_reported, true);
         let (snapshot_end, committed) = (self.log.base(), self.log.id(self.commit_index()).unwrap_or_default());
         if self.log.contains(id, checksum) {
-            self.stop_waiting(id, format!("recovered committed entry {id}"));
+            self.stop_waiting(id, Notice::EntryRecovered { id });
         } else if snapshot_end.index > id.index && snapshot_end.term >= id.term {
             // A snapshot does not list its entries, so the message cannot say that this entry was recovered.
-            self.stop_waiting(
-                snapshot_end,
-                format!("stopped waiting for entry {id}: the snapshot through {snapshot_end} covers its index"),
-            );
+            self.stop_waiting(snapshot_end, Notice::EntryInSnapshot { id, snapshot: snapshot_end });
         } else if committed.index >= id.index || committed.term > id.term {
             // Terms never decrease along a log, so a committed entry of a later term also rules out the missing one.
             self.give_up(id, &format!("the cluster has committed {committed} without it"));
@@ -99,24 +97,24 @@ impl Raft {
         }
     }
 
-    /// Ends the wait, records that the log is committed up to `committed`, and prints `text` as a DISK line.
-    fn stop_waiting(&mut self, committed: EntryId, text: String) {
+    /// Ends the wait, records that the log is committed up to `committed`, and prints `notice` as a DISK line.
+    fn stop_waiting(&mut self, committed: EntryId, notice: Notice) {
         self.saved_commit = SavedCommit::UpTo(committed.index);
-        self.report(Fact::Disk { text });
+        self.report(Fact::Disk { text: notice.to_string() });
     }
 
     fn give_up(&mut self, id: EntryId, reason: &str) {
         self.saved_commit = SavedCommit::Unknown;
-        self.report_error(format!("committed entry {id} is lost: {reason}. This node continues without it"));
+        self.report_error(format!("{}{reason}. This node continues without it", Notice::EntryLost { id }));
     }
 
     fn report_missing(&mut self, id: EntryId) {
         let peers: Vec<String> = self.peers().iter().map(NodeId::to_string).collect();
         self.report_error(format!(
-            "committed entry {id} is missing from this node's log. Until it has the entry, it starts no election and \
-             waits for {}; help: start all nodes, unless you have just restored a backup. If a node or its disk is \
-             gone for good, stop this node and delete its file `committed`, which gives up the entry. See \"A missing \
-             entry\" in client/docs/data.md",
+            "{}. Until it has the entry, it starts no election and waits for {}; help: start all nodes, unless you \
+             have just restored a backup. If a node or its disk is gone for good, stop this node and delete its file \
+             `committed`, which gives up the entry. See \"A missing entry\" in client/docs/data.md",
+            Notice::EntryMissing { id },
             peers.join(", ")
         ));
     }

@@ -18,6 +18,7 @@ pub mod slow_disk;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::event::notice::NotLeader;
 use crate::raft::ready::{Input, Refusal};
 use crate::settings::cluster::Cluster;
 use crate::store::Applied;
@@ -154,11 +155,11 @@ impl<C> Requests<C> {
         let (outcome, answer) = match refusal {
             Refusal::Redirect { leader } => {
                 let address = self.cluster.address(leader).unwrap_or_default().to_string();
-                (format!("redirected to {leader}"), Answer::Redirect { leader, address })
+                (NotLeader::Redirected { leader }.to_string(), Answer::Redirect { leader, address })
             }
             Refusal::NoLeader => {
                 let text = "no leader is known; an election may be in progress, try again shortly";
-                ("refused: no leader is known".to_string(), Answer::error(ErrorCode::NoLeader, text))
+                (NotLeader::NoLeader.to_string(), Answer::error(ErrorCode::NoLeader, text))
             }
             Refusal::Busy => {
                 let reason = if pending.request.is_linearizable_read() {
@@ -181,8 +182,7 @@ impl<C> Requests<C> {
             Refusal::CannotReadmit { why } => reject(ErrorCode::CannotReadmit, why),
             Refusal::Unknown { id } => {
                 let reason = "leadership was lost before the commit; the write may still be committed";
-                let outcome = format!("answered unknown: leadership was lost before {id} was committed");
-                (outcome, Answer::Unknown { id, why: reason.to_string() })
+                (NotLeader::LeadershipLost { id }.to_string(), Answer::Unknown { id, why: reason.to_string() })
             }
         };
         Some(pending.respond(answer, Some(outcome)))

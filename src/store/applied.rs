@@ -31,20 +31,6 @@ pub enum Applied {
     Forgotten,
 }
 
-impl Applied {
-    /// Returns the reason why the entry was skipped, for log output. Returns `None` if it was applied or is a no-op.
-    pub(crate) fn skip_reason(self) -> Option<String> {
-        Some(match self {
-            Applied::Ok(_) | Applied::Noop | Applied::Readmitted(_) => return None,
-            Applied::Repeated(_) => format!("a retry, {self}"),
-            Applied::Forgotten => "a retry, already applied as an earlier entry".to_string(),
-            Applied::Full { .. } => "a limit of the key/value store is reached".to_string(),
-            Applied::Gap { expected } => format!("its session must send request {expected} first"),
-            Applied::Expired => "its session has expired, or is unknown".to_string(),
-        })
-    }
-}
-
 impl fmt::Display for Applied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use raft_lab::event::Fact;
 use raft_lab::event::mark::{Life, Mark};
+use raft_lab::event::notice::Notice;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
-use raft_lab::wire::fault::CRASH_ENDED;
 
 use crate::net::connection::Connection;
 use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RETRY_DELAY, WatchedLine};
@@ -85,7 +85,8 @@ fn connect(address: &str) -> Option<(Connection, Process)> {
     let lines: Vec<WatchedLine> = (0..line_count).map(read_line).collect::<Option<_>>()?;
     let (text, mark) = Mark::split(lines.first()?.text())?;
     let mut facts = lines.iter().filter_map(|line| Some(&line.event()?.fact));
-    let is_self_restart = facts.any(|fact| matches!(fact, Fact::Fault { text } if text.starts_with(CRASH_ENDED)));
+    let ends_crash = |text: &str| matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)));
+    let is_self_restart = facts.any(|fact| matches!(fact, Fact::Fault { text } if ends_crash(text)));
     Some((idle_connection, Process { node, run_id: mark.run_id(text), is_self_restart }))
 }
 

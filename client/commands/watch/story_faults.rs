@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use raft_lab::event::order::on_its_day;
 use raft_lab::event::{Event, Fact};
-use raft_lab::text::Tokens;
 use raft_lab::types::NodeId;
-use raft_lab::wire::fault::{Fault, read_fault};
+use raft_lab::wire::fault::Fault;
 
 /// A group ends after this long without a fault. The story has then finished, or is waiting for the user.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,5 +65,5 @@ impl StoryFaults {
 /// Parses the fault from a FAULT event, whose text has the form `hold 2 3: description`.
 pub fn fault_of(event: &Event) -> Option<Fault> {
     let Fact::Fault { text } = &event.fact else { return None };
-    read_fault(&mut Tokens::new(text.split(':').next()?)).ok()
+    Fault::from_log_text(text)
 }

@@ -137,12 +137,11 @@ impl PageWriter {
                     }
                 }
                 RunEvent::Fault(node, fault) => {
-                    let fault_text = fault.to_string();
-                    let mut data = fault_members(&fault_text);
+                    let mut data = fault_members(&fault);
                     data.extend(
-                        members! { needs: fault_causes(&fault_text, node, millis_of_day(self.wall_time(at))).to_vec() },
+                        members! { needs: fault_causes(&fault, node, millis_of_day(self.wall_time(at))).to_vec() },
                     );
-                    self.push(at, node, &format!("{node} fault: {fault_text}"), data);
+                    self.push(at, node, &format!("{node} fault: {fault}"), data);
                 }
             }
         }

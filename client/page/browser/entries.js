@@ -114,7 +114,7 @@
    * @param {string} subject
    */
   function overwritten(state, { i, t, w, line, had }, subject) {
-    const by = `${line.source ? `node_${line.source}` : /node_\d+/.exec(line.why)}, the leader of term ${line.term}, overwrote it`;
+    const by = `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
     if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
     const holders = holdersOf(state, { i, t });
     if (holders.length) return `${subject} is not committed: ${by}, and it remains only on ${ids(holders)}.`;
@@ -148,9 +148,9 @@
     const { i, t } = id;
     const [text, fate, lead, holders] = [id.w || fold.textOf(state, i, t), fold.fateOf(state, i, t), currentLeader(state), holdersOf(state, id)];
     const subject = `Entry ${i}${text && ` (${clipped(text)})`}`;
-    const first = /^a retry, already applied as (\d+)@/.exec(fate?.skipped)?.[1];
-    if (first) return `${subject} is a client's retry of entry ${first}: it is in the log twice, but applied only once.`;
-    if (fate?.skipped) return `${subject} is committed, but has no effect: ${fate.skipped}.`;
+    const { retry, first, why } = fate?.skipped || {};
+    if (retry) return `${subject} is a client's retry of ${first ? `entry ${first}` : 'an earlier entry'}: it is in the log twice, but applied only once.`;
+    if (why) return `${subject} is committed, but has no effect: ${why}.`;
     const on = `on ${holders.length} of ${state.nodes.length} nodes`;
     if (fate) return overwritten(state, fate, subject);
     const hasRival = holdersOf(state, { i, t }).length > holders.length;

@@ -86,7 +86,7 @@
   function rivalsOf(state, winner) {
     const rivals = /** @type {any[]} */ (state.nodes).filter(({ id, timedOut }) => id !== winner && timedOut && !state.student);
     return rivals.map(({ id, timedOut, denials }) => {
-      const denial = Object.values(denials).find((line) => line.at >= timedOut.at && meaning.reason(line).includes('more up-to-date'));
+      const denial = Object.values(denials).find((line) => line.at >= timedOut.at && meaning.hasNewerLog(line));
       return { id, timedOut, denial };
     });
   }

@@ -167,7 +167,7 @@
 
   // Does this line deny the request of the candidate's current term?
   function deniesRound(line, candidate) {
-    const asked = Number(/^t(\d+) is over/.exec(line.why)?.[1] ?? line.term);
+    const asked = line.reason?.type === 'staleTerm' ? line.reason.term : line.term;
     return candidate.role === (line.pre ? 'PRE-CAND' : 'CANDIDATE') && candidate.term === asked;
   }
 
@@ -188,7 +188,8 @@
 
   const fateOf = (state, i, t) => state.fates.find((fate) => fate.i === i && fate.t === t);
 
-  // `fate`: {i, t, w} of an entry, and the `line` that replaced it and the nodes that `had` it, or why it was `skipped`.
+  // `fate`: {i, t, w} of an entry, and the `line` that replaced it and the nodes that `had` it, or the notice that it was
+  // `skipped`.
   function addFate(state, fate) {
     if (fateOf(state, fate.i, fate.t)) return;
     state.fates = [...state.fates, fate].slice(-MAX_FATES);
@@ -207,10 +208,11 @@
   }
 
   // A CLIENT, DISK or ERROR line.
-  function notice(state, node, { text }) {
-    const [, i, t, w, skipped] = /^(\d+)@(\d+) (.*) is skipped: ([^"]*)$/.exec(text) || [];
-    if (skipped) addFate(state, { i: Number(i), t: Number(t), w, skipped });
-    if (/^(committed entry|recovered committed entry|stopped waiting for entry) /.test(text)) node.missing = /^committed entry (\S+) is missing/.exec(text)?.[1] || '';
+  function notice(state, node, line) {
+    const { type, id, words } = line.notice || {};
+    if (type === 'skipped') addFate(state, { ...id, w: words, skipped: line.notice });
+    else if (type === 'entryMissing') node.missing = `${id.i}@${id.t}`;
+    else if (type === 'waitEnded') node.missing = '';
   }
 
   const ROLE = {

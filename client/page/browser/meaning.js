@@ -20,32 +20,32 @@
   const timerLeft = (line) => brief(line.timerLeft);
   const vote = (line) => (line.pre ? 'pre-vote' : 'vote');
 
-  // The reason of a denied vote because of the logs (§5.4.1). A node with a bug may deny a log that is up-to-date.
-  function logsCompared([, i, t, ownI, ownT]) {
-    if (t === ownT && Number(ownI) > Number(i)) return `its own log was more up-to-date (last index ${ownI} against ${i}, both in term ${t}; §5.4.1)`;
-    if (Number(ownT) > Number(t)) return `its own log was more up-to-date (last term ${ownT} against ${t}; §5.4.1)`;
-    return `its own log ended at ${ownI}@${ownT}, and the candidate's at ${i}@${t}`;
+  // Whether this line denies a vote because the voter's log is more up-to-date (§5.4.1). A node with a bug may also
+  // deny it to a log that is up-to-date.
+  const hasNewerLog = ({ reason }) => reason?.type === 'shorterLog' && (reason.own.t - reason.last.t || reason.own.i - reason.last.i) > 0;
+
+  function logsCompared({ last, own }, line) {
+    if (!hasNewerLog(line)) return `its own log ended at ${entry(own)}, and the candidate's at ${entry(last)}`;
+    const ends = own.t > last.t ? `last term ${own.t} against ${last.t}` : `last index ${own.i} against ${last.i}, both in term ${own.t}`;
+    return `its own log was more up-to-date (${ends}; §5.4.1)`;
   }
 
-  // The reasons in log lines (src/event/reason.rs), in the words of the paper.
-  const REASONS = [
-    [/^its log ends at (\d+)@(\d+), mine at (\d+)@(\d+)$/, logsCompared],
-    [/^its log ends at \S+, but (\S+) is committed$/, ([, id]) => `the candidate's log lacked the committed entry ${id}`],
-    [/^already voted for (node_\d+)( \(itself\))?$/, ([, other, itself], line) => `it had already voted for ${itself ? 'itself' : other} in term ${line.term}`],
-    [/^t(\d+) is over, this is t(\d+)$/, ([, asked, current]) => `the request had the stale term ${asked}, and its own term was ${current}`],
-    [/^leader (node_\d+) was heard ([\d.]+) s ago$/, ([, leader, seconds]) => `it had heard from the leader, ${leader}, ${brief(Math.round(seconds * 1000))} before`],
-    [/^(node_\d+) leads t(\d+)$/, ([, leader, term], line) => `${leader === name(line.node) ? 'it' : leader} was the leader of term ${term}`],
-    [/^(node_\d+) is at t(\d+)/, ([, other, term]) => `it saw the newer term ${term} in a message from ${other}`],
-    [/^no majority has answered for ([\d.]+) s$/, ([, seconds]) => `it had no reply from a majority for ${lasted(seconds * 1000)}`],
-  ];
+  // The reasons in log lines (client/page/details.rs), in the words of the paper.
+  const REASONS = {
+    shorterLog: logsCompared,
+    lacksEntry: ({ id }) => `the candidate's log lacked the committed entry ${entry(id)}`,
+    voted: ({ node }, line) => `it had already voted for ${node === line.node ? 'itself' : name(node)} in term ${line.term}`,
+    staleTerm: ({ term, own }) => `the request had the stale term ${term}, and its own term was ${own}`,
+    heardLeader: ({ node, ms }) => `it had heard from the leader, ${name(node)}, ${brief(ms)} before`,
+    leads: ({ node, term }, line) => `${node === line.node ? 'it' : name(node)} was the leader of term ${term}`,
+    newerTerm: ({ node, term }) => `it saw the newer term ${term} in a message from ${name(node)}`,
+    noMajority: ({ ms }) => `it had no reply from a majority for ${lasted(ms)}`,
+  };
 
-  function reason(line) {
-    const [form, words] = REASONS.find(([one]) => one.test(line.why)) || [];
-    return form ? words(form.exec(line.why), line) : line.why;
-  }
+  const reason = (line) => REASONS[line.reason?.type]?.(line.reason, line) ?? line.why;
 
   // What a story's client was told, if that is not "ok".
-  const refusal = ({ why }) => why.replace(/^redirect /, 'redirected to ').replace(/^(?!redirected|no leader).*/s, 'not confirmed');
+  const refusal = ({ notice }) => (!notice ? 'not confirmed' : notice.leader ? `redirected to ${name(notice.leader)}` : 'no leader');
 
   const SHORT = {
     start: () => 'starts',
@@ -83,12 +83,12 @@
   const named = (line) => (line.kind === 'granted' || line.kind === 'denied' ? SHORT[line.kind](line) : short(line));
 
   // The outcomes of a client's request that a node reports in a CLIENT line.
-  const OUTCOMES = [
-    [/ redirected to node_\d+/, 'Only the leader accepts strings. This node redirects the client to it.'],
-    [/ refused: no leader is known/, 'Only the leader accepts strings, and this node knows of none. The client tries again.'],
-    [/ answered unknown: /, 'The node lost its leadership before the entry was committed. The next leader may commit the entry or overwrite it.'],
-    [/ is skipped: a retry/, 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.'],
-  ];
+  const OUTCOMES = {
+    redirected: 'Only the leader accepts strings. This node redirects the client to it.',
+    noLeader: 'Only the leader accepts strings, and this node knows of none. The client tries again.',
+    leadershipLost: 'The node lost its leadership before the entry was committed. The next leader may commit the entry or overwrite it.',
+  };
+  const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
   const LONG = {
     start: () => ['The process starts, and reads currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node learns it from the leader.', '§5.1, Figure 2 (persistent state)'],
@@ -131,7 +131,10 @@
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs only a connected majority.`, '§2'],
     made: (line) => [`It writes a snapshot of its state up to ${entry(line.last)}, and discards the log up to that entry.`, '§7'],
     installed: (line) => [`The leader has discarded entries that this node lacks, so it sent its snapshot up to ${entry(line.last)} (InstallSnapshot).`, '§7'],
-    other: (line) => OUTCOMES.filter(([form]) => form.test(line.text)).map(([, words]) => [words, '§8'])[0],
+    other({ notice }) {
+      const words = notice?.retry ? RETRY : OUTCOMES[notice?.type];
+      return words && [words, '§8'];
+    },
     error: () => ['An error. The line says what is wrong and how to fix it.', ''],
     fault: () => ['A fault was injected or removed. Faults do not change the disk, so they cannot violate Raft\'s safety.', '§2 (the failures that Raft tolerates)'],
     send: (line) => ({
@@ -235,6 +238,6 @@
     return node.role === 'LEADER' ? 'stale leader' : `still follows ${name(node.leader)}`;
   }
 
-  const meaning = { short, named, flight, long, isWords, hasTimer, timerLeft, readable, reason, stale, studentHint, role, letter, message, SIGNS };
+  const meaning = { short, named, flight, long, isWords, hasNewerLog, hasTimer, timerLeft, readable, reason, stale, studentHint, role, letter, message, SIGNS };
   Object.assign(Page, { meaning });
 })();

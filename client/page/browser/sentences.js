@@ -88,7 +88,7 @@
   const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
 
   /** @param {Line} line that denies a vote. True if the reason is that the voter has an active leader, or is one. */
-  const citesLeader = (line) => line.pre && / leads t| was heard /.test(line.why);
+  const citesLeader = (line) => line.pre && ['leads', 'heardLeader'].includes(line.reason?.type);
 
   /** @param {Line} line an APPEND or COMMIT line */
   const entry = (line) => (line.end === 'no-op' ? 'the no-op' : line.end.includes('"') ? clipped(line.end) : `entry ${line.last.i}`);
@@ -133,27 +133,23 @@
   };
 
   /** @param {Line} line a request of a client, or its reply. In a story, `peer` is the node that got the request. */
-  function client({ state, words, why, peer }) {
+  function client({ state, words, notice, peer }) {
     if (state === 'asked') return `A client asked ${peer ? `node_${peer}` : 'the cluster'} to ${words[0] === '"' ? 'append ' : ''}${clipped(words)}.`;
-    if (peer && /^(redirect|no leader)/.test(why)) return rejection(peer, words, why);
+    if (peer && notice) return rejection(peer, words, notice.leader);
     return `The client got ${state === 'ok' ? 'a' : 'no'} confirmation for ${clipped(words)}.`;
   }
 
   /**
    * @param {number} node that has rejected a client's request, because it was not the leader
    * @param {string} words the request
-   * @param {string} reply ends with the leader, if the node knew one
+   * @param {number | undefined} leader if the node knew one
    */
-  function rejection(node, words, reply) {
-    const leader = /node_\d+$/.exec(reply);
-    return `node_${node} did not store ${clipped(words)}: it was not the leader, and ${leader ? `redirected the client to ${leader}` : 'knew of none'}.`;
+  function rejection(node, words, leader) {
+    return `node_${node} did not store ${clipped(words)}: it was not the leader, and ${leader ? `redirected the client to node_${leader}` : 'knew of none'}.`;
   }
 
-  // The CLIENT line of such a request.
-  const REJECTED = /^append (".*") (redirected to node_\d+|refused: no leader is known)(?: \(.*\))?$/;
-
   /** @param {Line} line */
-  const isRejection = (line) => (line.kind === 'send' ? line.state === 'failed' && line.peer > 0 : line.kind === 'other' && REJECTED.test(line.text));
+  const isRejection = (line) => (line.kind === 'send' ? line.state === 'failed' && line.peer > 0 : Boolean(line.notice?.string));
 
   /** @param {Line} line */
   const did = (line) => DID[line.kind]?.(line);
@@ -167,8 +163,7 @@
    */
   function ofLine(line, state, nodes = [line.node]) {
     if (line.kind === 'send') return client(line);
-    const [, request, reply] = (line.kind === 'other' && REJECTED.exec(line.text)) || [];
-    if (request) return rejection(line.node, request, reply);
+    if (isRejection(line)) return rejection(line.node, line.notice.string, line.notice.leader);
     const effect = line.kind === 'fault' && /** @type {Record<string, string>} */ ({ delay: `delayed by ${line.by}`, loss: `dropped at a rate of ${line.by}`, hold: 'held' })[line.does];
     if (effect) return `Messages from node_${line.node} to ${names(line.peers)} are ${effect}.`;
     if (isNetworkFault(line)) return network(state);

@@ -111,11 +111,11 @@
     if (state.student) return join('No node acts as the leader.', running.length && `${ids(running)} requested votes in term ${running[0].term}.`);
     // In a split vote, the candidates deny each other their votes. That is explained as a whole.
     const split = splitVote(state);
-    const denial = running.flatMap(denials).find(({ why }) => !split || !why.startsWith('already voted'));
+    const denial = running.flatMap(denials).find(({ reason }) => !split || reason?.type !== 'voted');
     if (denial) {
       const node = state.nodes[denial.peer - 1];
       const status = node.votes < needs(state) && `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
-      return join(sentences.ofLine(denial), (denial.why.startsWith('its log') && electable(state, node)) || status);
+      return join(sentences.ofLine(denial), (['shorterLog', 'lacksEntry'].includes(denial.reason?.type) && electable(state, node)) || status);
     }
     if (split || running.length) return split || join(stepDown, candidacy(state, running[0]));
     const old = fold.leader(state);

@@ -4,11 +4,17 @@
 //! [`Answer`] is a reply in the client protocol.
 
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
+use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
 use crate::requests::{Asked, Response};
 use crate::store::{Applied, Store};
+use crate::types::field::node_id;
 use crate::types::{Command, EntryId, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
+
+/// The beginning of a redirect in the simulation's output. The leader's name follows.
+const REDIRECT: &str = "redirect ";
+const NO_LEADER: &str = "no leader";
 
 impl VirtualCluster {
     /// Submits labelled write requests to a node, which handles them in one step.
@@ -83,11 +89,11 @@ fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied:
     match (answer, applied) {
         (Answer::Appended(id), Some(Applied::Repeated(_))) => format!("ok {id} (its first place; not appended again)"),
         (Answer::Appended(id), Some(Applied::Readmitted(_))) => format!("readmitted by {id}"),
-        (Answer::Redirect { leader, .. }, _) => format!("redirect {leader}"),
+        (Answer::Redirect { leader, .. }, _) => format!("{REDIRECT}{leader}"),
         (Answer::Unknown { id, .. }, _) => format!("unknown, {id} may still be committed"),
         (Answer::Error { .. }, Some(Applied::Full { id })) => format!("full, refused by {id}"),
         (Answer::Error { code, text }, _) => match (code, request) {
-            (ErrorCode::NoLeader, _) => "no leader".to_string(),
+            (ErrorCode::NoLeader, _) => NO_LEADER.to_string(),
             (ErrorCode::Busy, _) => "busy".to_string(),
             (ErrorCode::NotRefused, Request::Readmit { node }) => format!("{node} is trusted: there is nothing to do"),
             (ErrorCode::SessionGap { expected }, _) => format!("session-gap, expected {expected}"),
@@ -96,6 +102,17 @@ fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied:
             _ => text.clone(),
         },
         (other, _) => other.to_string(),
+    }
+}
+
+impl ClientAnswer {
+    /// Parses a reply that rejects a request because the node is not the leader. Returns `None` for other replies.
+    #[doc(hidden)]
+    pub fn not_leader(&self) -> Option<NotLeader> {
+        match self.words.strip_prefix(REDIRECT) {
+            Some(leader) => node_id(leader).map(|leader| NotLeader::Redirected { leader }),
+            None => (self.words == NO_LEADER).then_some(NotLeader::NoLeader),
+        }
     }
 }
 
@@ -111,5 +128,23 @@ pub fn format_list(store: &Store, key: &str) -> String {
         0 => "nothing".to_string(),
         1..=100 => strings.join(", "),
         count => format!("{count} strings"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejections_by_a_follower_round_trip() {
+        let leader = NodeId(2);
+        for (answer, expected) in [
+            (Answer::Redirect { leader, address: String::new() }, Some(NotLeader::Redirected { leader })),
+            (Answer::error(ErrorCode::NoLeader, ""), Some(NotLeader::NoLeader)),
+            (Answer::error(ErrorCode::Busy, ""), None),
+        ] {
+            let response = Response { client: String::new(), request: Request::Status, answer, line: None };
+            assert_eq!(ClientAnswer { words: summarize_reply(&response, None), place: None }.not_leader(), expected);
+        }
     }
 }

@@ -195,7 +195,7 @@ fn replay_describes_last_event_and_its_steps() {
             && !mid_election_steps.contains("no majority"),
         "{mid_election_steps}"
     );
-    let redirect = "{ kind: 'other', text: 'append \"a\" redirected to node_2' }";
+    let redirect = "{ kind: 'other', notice: { type: 'redirected', leader: 2 } }";
     assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
     // The crash fault and the process exit are logged in the same millisecond.
     let caption_after_crash = "(tape => {

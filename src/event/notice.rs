@@ -1,0 +1,138 @@
+//! The free texts in log lines that a program must interpret, such as the web page.
+//!
+//! The released event types `Client`, `Disk`, `Error` and `Fault` hold only a string. The tables below generate both
+//! the formatter and the parser of such strings, so a reworded message is still recognized.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::EntryText;
+use super::template::{TemplateField, template_table};
+use crate::types::{EntryId, NodeId};
+
+/// The beginning of a free text. An explanation or a repeat count may follow it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// CLIENT: the committed entry `id` has no effect, because the entry `first` has applied the same request.
+    SkippedRetry { id: EntryId, entry: EntryText, first: EntryId },
+    /// CLIENT: the same, but the session no longer has the id of the first entry.
+    SkippedOldRetry { id: EntryId, entry: EntryText },
+    /// CLIENT: the committed entry `id` has no effect, for the reason that follows.
+    Skipped { id: EntryId, entry: EntryText },
+    /// ERROR: the node has lost a committed entry, and waits for it.
+    EntryMissing { id: EntryId },
+    /// DISK: the node has received the missing entry.
+    EntryRecovered { id: EntryId },
+    /// DISK: the node has received a snapshot that extends past the missing entry.
+    EntryInSnapshot { id: EntryId, snapshot: EntryId },
+    /// ERROR: the node no longer waits for the missing entry, for the reason that follows.
+    EntryLost { id: EntryId },
+    /// VOTE: the reason for denying a vote to a candidate whose log lacks the missing entry.
+    CandidateLacksEntry { last: EntryId, missing: EntryId },
+    /// FAULT: the node resumes after the fault `pause`.
+    PauseEnded { after: Duration },
+    /// FAULT: the node has restarted itself after the fault `crash --for`.
+    CrashEnded { after: Duration },
+}
+
+template_table! { Notice:
+    SkippedRetry { id, entry, first } = [id " " entry " is skipped: a retry, already applied as " first];
+    SkippedOldRetry { id, entry } = [id " " entry " is skipped: a retry, already applied as an earlier entry"];
+    Skipped { id, entry } = [id " " entry " is skipped: "];
+    EntryMissing { id } = ["committed entry " id " is missing from this node's log"];
+    EntryRecovered { id } = ["recovered committed entry " id];
+    EntryInSnapshot { id, snapshot } =
+        ["stopped waiting for entry " id ": the snapshot through " snapshot " covers its index"];
+    EntryLost { id } = ["committed entry " id " is lost: "];
+    CandidateLacksEntry { last: EntryId::ZERO, missing } = ["its log ends at 0@0, but " missing " is committed"];
+    CandidateLacksEntry { last, missing } = ["its log ends at " last ", but " missing " is committed"];
+    PauseEnded { after } = ["the pause is over after " after];
+    CrashEnded { after } = ["the crash is over: back from the disk after " after];
+}
+
+impl Notice {
+    /// Parses the notice at the start of `text`, and returns it with the remaining text.
+    pub fn parse(text: &str) -> Option<(Notice, &str)> {
+        Notice::matching_rows(text).next()
+    }
+}
+
+/// The outcome of a request that a node could not serve, because it is not the leader. In a CLIENT line, it follows the
+/// request: `append "SET 5" redirected to node_2`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotLeader {
+    Redirected {
+        leader: NodeId,
+    },
+    NoLeader,
+    /// The node was the leader when it appended the entry `id`.
+    LeadershipLost {
+        id: EntryId,
+    },
+}
+
+template_table! { NotLeader:
+    Redirected { leader } = ["redirected to " leader];
+    NoLeader {} = ["refused: no leader is known"];
+    LeadershipLost { id } = ["answered unknown: leadership was lost before " id " was committed"];
+}
+
+impl NotLeader {
+    /// Splits the text of a CLIENT line into the request and its outcome.
+    pub fn parse(text: &str) -> Option<(&str, NotLeader)> {
+        // Search only after the request's quoted strings, which can contain anything.
+        let strings_end = text.rfind('"').unwrap_or(0);
+        text[strings_end..].match_indices(' ').find_map(|(offset, _)| {
+            let (request, rest) = text.split_at(strings_end + offset);
+            NotLeader::matching_rows(&rest[1..]).next().map(|(outcome, _)| (request, outcome))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_notice_round_trips() {
+        let (id, other, after) = (EntryId::new(5, 3), EntryId::new(2, 1), Duration::from_millis(7_041));
+        let entry = EntryText::Text("\" is skipped: a retry, already applied as 9@9".into());
+        let examples = [
+            Notice::SkippedRetry { id, entry: entry.clone(), first: other },
+            Notice::SkippedOldRetry { id, entry: entry.clone() },
+            Notice::Skipped { id, entry },
+            Notice::EntryMissing { id },
+            Notice::EntryRecovered { id },
+            Notice::EntryInSnapshot { id: other, snapshot: id },
+            Notice::EntryLost { id },
+            Notice::CandidateLacksEntry { last: EntryId::ZERO, missing: id },
+            Notice::CandidateLacksEntry { last: other, missing: id },
+            Notice::PauseEnded { after },
+            Notice::CrashEnded { after },
+        ];
+        assert_eq!(examples.len(), Notice::ROW_COUNT, "each row of the table needs an example here");
+        for notice in examples {
+            for rest in ["", " (2 times since this was logged last)"] {
+                assert_eq!(Notice::parse(&format!("{notice}{rest}")), Some((notice.clone(), rest)));
+            }
+        }
+        assert_eq!(Notice::parse("the pause is over"), None);
+    }
+
+    #[test]
+    fn every_outcome_round_trips_after_any_request() {
+        let examples = [
+            NotLeader::Redirected { leader: NodeId(2) },
+            NotLeader::NoLeader,
+            NotLeader::LeadershipLost { id: EntryId::new(5, 3) },
+        ];
+        assert_eq!(examples.len(), NotLeader::ROW_COUNT, "each row of the table needs an example here");
+        for request in ["log", "readmit node_3", r#"put "a" "b"… …"#, r#"append "a redirected to node_1 b""#] {
+            for outcome in examples {
+                let text = format!("{request} {outcome} (once more since this was logged last)");
+                assert_eq!(NotLeader::parse(&text), Some((request, outcome)));
+            }
+            assert_eq!(NotLeader::parse(&format!("{request} refused: too many pending reads")), None);
+        }
+    }
+}
