@@ -145,7 +145,7 @@ impl ClusterView<'_> {
         accepts && self.can_cooperate(follower, leader)
     }
 
-    /// Applies the election restriction (§5.4.1), and the rules of `src/raft/missing_entry.rs`.
+    /// Applies the election restriction (§5.4.1), and the rules of `src/raft/extensions/missing_entry.rs`.
     fn would_vote(&self, voter: NodeId, candidate: NodeId) -> bool {
         let last = |node| self.status(node).map(|status| status.last);
         let is_up_to_date = last(candidate).is_none() || last(candidate) >= last(voter).max(self.awaited_entry(voter));

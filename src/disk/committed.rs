@@ -1,7 +1,7 @@
 //! The file `committed`, which saves the last entry known to be committed.
 //!
 //! Raft does not require this, because a restarted node learns the commit index from the leader. The node uses the
-//! saved entry to detect a diverged log or lost data, and to serve local reads (`raft/saved_commit.rs`).
+//! saved entry to detect a diverged log or lost data, and to serve local reads (`raft/extensions/saved_commit.rs`).
 //!
 //! The first line has the entry and the log's checksum up to it, such as `5@1 8f912eb4`. The second line is `crc=` and
 //! the checksum of the first. Versions up to 0.7.0 read and overwrite only the first line. The file is never truncated,

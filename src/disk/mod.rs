@@ -62,7 +62,7 @@
 //!
 //! Corruption in the last batch looks like a torn write, so the batch is truncated. This module also cannot detect a
 //! disk that falsely reports a sync, or a WAL that was replaced by an older copy. In these cases, the Raft core notices
-//! the loss if the log lacks the entry saved in `committed` (`raft/missing_entry.rs`).
+//! the loss if the log lacks the entry saved in `committed` (`raft/extensions/missing_entry.rs`).
 
 mod active_file;
 pub(crate) mod committed;

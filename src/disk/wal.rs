@@ -112,8 +112,9 @@ impl Wal {
         self.guarded(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
-    /// Saves the last committed entry for the next startup (an addition to Raft, see `raft/saved_commit.rs`). The saved
-    /// entry may lag behind, because it is not synced and errors are ignored.
+    /// Saves the last committed entry for the next startup (an addition to Raft, see
+    /// `raft/extensions/saved_commit.rs`). The saved entry may lag behind, because it is not synced and errors are
+    /// ignored.
     pub fn save_commit(&mut self, end: LogEnd) {
         let _ = self.try_save_commit(end);
     }

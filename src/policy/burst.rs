@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// During a burst of appends, how long the leader may hold back a new commit index in order to send it with the next
-/// entry (`raft/commit_delay.rs`).
+/// entry (`raft/extensions/commit_delay.rs`).
 pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// A burst has more than this many appends, less than [`COMMIT_DELAY`] apart. Interactive use and scripted scenarios
 /// stay below this number.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::state::Raft;
+use crate::raft::state::Raft;
 
 impl Raft {
     /// Counts a client's append, to detect a burst. If [`Raft::commit_delayed_until`] then returns a time, the caller

@@ -12,9 +12,9 @@
 
 use std::collections::BTreeSet;
 
-use super::state::{MissingEntry, Raft, SavedCommit, State};
 use crate::event::notice::Notice;
 use crate::event::{Fact, Reason};
+use crate::raft::state::{MissingEntry, Raft, SavedCommit, State};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
 
@@ -29,7 +29,7 @@ impl Raft {
     }
 
     /// Starts waiting for the entry `id`. `checksum` covers the log up to it.
-    pub(super) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
+    pub(in crate::raft) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
         if id.term <= self.current_term() + MAX_TERM_LAG {
             let missing = MissingEntry { id, checksum, peers_lacking_it: BTreeSet::new(), is_reported: false };
             self.saved_commit = SavedCommit::Missing(missing);
@@ -37,7 +37,7 @@ impl Raft {
     }
 
     /// Applies the election restriction (§5.4.1) to the missing entry. `last` is the candidate's last entry.
-    pub(super) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
+    pub(in crate::raft) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
         match self.missing_entry() {
             Some(missing) if !self.config.rules.up_to_date(last, missing) => {
                 Err(Reason::Other(Notice::CandidateLacksEntry { last, missing }.to_string()))
@@ -48,7 +48,7 @@ impl Raft {
 
     /// Tells the peers the id of this node's last entry, because they may be waiting for the missing entry too. The id
     /// is sent in a PreVote request, but this node stays a follower and ignores the replies.
-    pub(super) fn announce_last_entry(&mut self) {
+    pub(in crate::raft) fn announce_last_entry(&mut self) {
         self.state = State::Follower { leader: None };
         for peer in self.peers() {
             self.send(peer, Body::PreVote { last: self.log.last(), voter: None });
@@ -56,7 +56,7 @@ impl Raft {
     }
 
     /// If `body` is a vote request of any term, records whether its sender lacks the missing entry too.
-    pub(super) fn record_whether_peer_lacks_entry(&mut self, from: NodeId, body: &Body) {
+    pub(in crate::raft) fn record_whether_peer_lacks_entry(&mut self, from: NodeId, body: &Body) {
         let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, body.kind())
         else {
             return;
@@ -76,7 +76,7 @@ impl Raft {
     }
 
     /// Ends the wait if the entry is recovered or definitely lost. Otherwise reports once that this node is waiting.
-    pub(super) fn update_missing_entry(&mut self) {
+    pub(in crate::raft) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
         let (id, checksum, peers_lacking_it) = (missing.id, missing.checksum, missing.peers_lacking_it.len());
         let is_reported = std::mem::replace(&mut missing.is_reported, true);

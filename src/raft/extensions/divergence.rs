@@ -10,8 +10,8 @@
 //! log, it asks the leader to continue at the follower's *base*, the last entry in its snapshot. A follower that
 //! detects a divergence keeps its log, prints one ERROR line, and accepts no entries.
 
-use super::ready::AppendEntries;
-use super::state::{Raft, State};
+use crate::raft::ready::AppendEntries;
+use crate::raft::state::{Raft, State};
 use crate::types::message::{Body, Conflict};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Index, NodeId};
@@ -21,7 +21,11 @@ impl Raft {
     /// the snapshot covers, or `None` if the request must not be processed.
     ///
     /// This also rejects malformed entries (`validation.rs`), because such a request must not end a divergence.
-    pub(super) fn check_for_divergence(&mut self, leader: NodeId, mut request: AppendEntries) -> Option<AppendEntries> {
+    pub(in crate::raft) fn check_for_divergence(
+        &mut self,
+        leader: NodeId,
+        mut request: AppendEntries,
+    ) -> Option<AppendEntries> {
         let last_index = request.last_index();
         // A real node always compares contents. Only a simulated one can have this rule turned off.
         request.checksum.take_if(|_| !self.config.rules.compares_contents());
@@ -56,13 +60,13 @@ impl Raft {
 
     /// Forgets the divergence. Call it when this node becomes leader, because it then has no other leader to differ
     /// from.
-    pub(super) fn clear_divergence(&mut self) {
+    pub(in crate::raft) fn clear_divergence(&mut self) {
         self.diverged_at = None;
     }
 
     /// Rejects a request whose `prev` is inside this node's snapshot, and asks the leader to continue after the
     /// snapshot. The checksum is known only for the snapshot's last entry, so earlier entries cannot be compared.
-    pub(super) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
+    pub(in crate::raft) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         // `Lacks` holds the next index that the leader should send.
         let conflict = Conflict::Lacks(self.log.base().index + 1);
         self.send(leader, Body::Rejected { prev, conflict, round });
@@ -73,7 +77,12 @@ impl Raft {
     ///
     /// A leader normally has the entry at `snapshot_index`, because it has all committed entries. If it does not, it
     /// sends a `prev` with term 0, and the follower reports a divergence.
-    pub(super) fn probe_after_follower_snapshot(&mut self, follower: NodeId, prev: Index, snapshot_index: Index) {
+    pub(in crate::raft) fn probe_after_follower_snapshot(
+        &mut self,
+        follower: NodeId,
+        prev: Index,
+        snapshot_index: Index,
+    ) {
         let (has_entry, base, commit) =
             (snapshot_index <= self.log.last().index, self.log.base().index, self.commit_index());
         let State::Leader(leader) = &mut self.state else { return };
@@ -119,7 +128,7 @@ impl Raft {
     }
 
     /// Describes how the logs differ at `leader_entry`. Term 0 means that the leader has no entry at that index.
-    pub(super) fn describe_divergence(&self, leader_entry: EntryId) -> String {
+    pub(in crate::raft) fn describe_divergence(&self, leader_entry: EntryId) -> String {
         match self.log.id(leader_entry.index).unwrap_or(self.log.base()) {
             local if leader_entry.term == 0 => format!("{local} is committed here, but the leader's log ends earlier"),
             local if local == leader_entry => format!("both have {local}, but with different strings at or before it"),
@@ -129,7 +138,7 @@ impl Raft {
 
     /// Refuses a leader whose log diverges at or before `leader_entry`. The reply keeps the connection open, but the
     /// leader counts it neither as an acknowledgement nor for check-quorum.
-    pub(super) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
+    pub(in crate::raft) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
         if self.diverged_at.replace(leader_entry.index).is_none() {
             self.report_error(format!(
                 "leader {leader} has a conflicting log: {description}. This node keeps its data and accepts no \

@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use super::ready::ElectionTimer;
-use super::state::{Raft, State, Tally};
 use crate::event::{Fact, Reason};
+use crate::raft::ready::ElectionTimer;
+use crate::raft::state::{Raft, State, Tally};
 use crate::types::message::Body;
 use crate::types::{DiskId, EntryId, NodeId};
 
 impl Raft {
     /// Asks the peers whether they would vote for this node in the next term.
-    pub(super) fn start_pre_vote(&mut self, reason: Reason) {
+    pub(in crate::raft) fn start_pre_vote(&mut self, reason: Reason) {
         self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), reason);
         self.reset_election_timer();
         self.request_votes(self.current_term() + 1, |last, voter_disk| Body::PreVote { last, voter: voter_disk });
@@ -25,7 +25,7 @@ impl Raft {
     ///
     /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
     /// the data directory that this node rejoined with (`trust.rs`).
-    pub(super) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
+    pub(in crate::raft) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         let (term, elapsed) = (self.current_term() + 1, self.since(self.last_contact));
         let is_recent = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
         let vote = match self.state {
@@ -43,7 +43,7 @@ impl Raft {
         });
     }
 
-    pub(super) fn on_pre_vote_reply(&mut self, voter: NodeId, granted: bool) {
+    pub(in crate::raft) fn on_pre_vote_reply(&mut self, voter: NodeId, granted: bool) {
         let State::PreCandidate(tally) = &mut self.state else { return };
         let is_first_denial = !granted && tally.votes() == tally.ballots.len();
         if tally.record(voter, granted) {
@@ -66,13 +66,13 @@ impl Raft {
     /// Retries a denied pre-vote within one heartbeat interval, instead of a full election timeout. A retry may succeed
     /// for two reasons: the voter may notice by then that its leader is gone, or the denial has updated this node's
     /// stale term.
-    pub(super) fn retry_pre_vote_soon(&mut self) {
+    pub(in crate::raft) fn retry_pre_vote_soon(&mut self) {
         let max = self.config.heartbeat_interval;
         self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });
     }
 
     /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
-    pub(super) fn check_quorum(&mut self) {
+    pub(in crate::raft) fn check_quorum(&mut self) {
         let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
         let elapsed = self.now.saturating_sub(leader.last_majority_contact(self.now));
         // `may_lead_for` returns the time left until the leader must step down.
@@ -84,7 +84,7 @@ impl Raft {
 
     /// Sets a leader's election timer to fire at the next quorum check. If check-quorum is off, the timer fires once
     /// and is ignored.
-    pub(super) fn arm_check_quorum(&mut self, delay: Duration) {
+    pub(in crate::raft) fn arm_check_quorum(&mut self, delay: Duration) {
         self.ready.election_timer = Some(ElectionTimer { min: delay, max: delay });
     }
 }

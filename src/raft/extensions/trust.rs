@@ -8,9 +8,9 @@
 //! ignored otherwise. An operator can *readmit* it, which registers its new disk. [`crate::trust`] decides whom to
 //! trust, and this file applies those decisions to the algorithm.
 
-use super::ready::Refusal;
-use super::state::{Raft, State};
 use crate::event::{Fact, Reason, Source};
+use crate::raft::ready::Refusal;
+use crate::raft::state::{Raft, State};
 use crate::trust::{Readmission, Standing};
 use crate::types::message::{Body, Kind, Message};
 use crate::types::{Command, Disk, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
@@ -35,7 +35,7 @@ impl Raft {
 
     /// Returns true if the sender is trusted. Otherwise the sender may be sent a refusal, and its message must be
     /// ignored.
-    pub(super) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
+    pub(in crate::raft) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let node = from.node;
         match self.trust.check_sender(from, message, self.log.registrations()) {
             Standing::Trusted => true,
@@ -54,7 +54,7 @@ impl Raft {
     }
 
     /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
-    pub(super) fn on_hello(&mut self, hello: &Hello) {
+    pub(in crate::raft) fn on_hello(&mut self, hello: &Hello) {
         // Forget any earlier distrust between the two nodes, and decide again from the new hello.
         self.trust.clear_distrust(hello.node);
         if self.peers().contains(&hello.node) {
@@ -63,7 +63,7 @@ impl Raft {
     }
 
     /// Handles a peer's notice that it does not trust this node's disk.
-    pub(super) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
+    pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else { return };
         self.report_repeated_error(&error);
         if must_step_down {
@@ -91,7 +91,7 @@ impl Raft {
     ///
     /// `readmitted_disk` is the disk with which this node was readmitted, according to the candidate. If it is the
     /// current disk, this node may vote even before it has received the entry that readmits it.
-    pub(super) fn check_vote_after_data_loss(
+    pub(in crate::raft) fn check_vote_after_data_loss(
         &self,
         term: Term,
         last_log: EntryId,
@@ -104,13 +104,13 @@ impl Raft {
     }
 
     /// Returns true if this node must not start an election, because it has lost its disk or a committed entry.
-    pub(super) fn has_lost_data(&self) -> bool {
+    pub(in crate::raft) fn has_lost_data(&self) -> bool {
         self.missing_entry().is_some() || self.check_may_vote(self.current_term() + 1).is_err()
     }
 
     /// Handles an election timeout on a node that has lost data, and so must not start an election. The leader seems to
     /// be down, so the node forgets it, and no longer redirects clients to it.
-    pub(super) fn on_timeout_after_data_loss(&mut self) {
+    pub(in crate::raft) fn on_timeout_after_data_loss(&mut self) {
         self.reset_election_timer();
         if self.missing_entry().is_some() {
             self.announce_last_entry();
@@ -120,19 +120,19 @@ impl Raft {
     }
 
     /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
-    pub(super) fn apply_registrations(&mut self, first: Index, last: Index) {
+    pub(in crate::raft) fn apply_registrations(&mut self, first: Index, last: Index) {
         if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.registrations()) {
             self.update_identity(identity);
         }
     }
 
     /// Returns the command that registers the disks which are not in the log yet, if there are any.
-    pub(super) fn disks_to_register(&self) -> Option<Command> {
+    pub(in crate::raft) fn disks_to_register(&self) -> Option<Command> {
         self.trust.disks_to_register(self.log.registrations())
     }
 
     /// On a leader, appends an entry that registers newly seen disks.
-    pub(super) fn register_disks(&mut self) {
+    pub(in crate::raft) fn register_disks(&mut self) {
         let State::Leader(_) = self.state else { return };
         let Some(command) = self.disks_to_register() else { return };
         // `NamesDisks` labels the entry as a disk registration in the log output.
@@ -140,7 +140,7 @@ impl Raft {
     }
 
     /// Handles a client's request to trust `node` again, with its current disk. `token` identifies the request.
-    pub(super) fn on_readmit(&mut self, token: Token, node: NodeId) {
+    pub(in crate::raft) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
         let refusal = match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
             Readmission::AskLeader => return self.redirect_to_leader(token),
@@ -167,7 +167,7 @@ impl Raft {
     }
 
     /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
-    pub(super) fn update_identity(&mut self, identity: Identity) {
+    pub(in crate::raft) fn update_identity(&mut self, identity: Identity) {
         let Some(readmitted) = self.trust.update_identity(identity, self.log.registrations()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, Disk { id: disk, since: entry }) in readmitted {

@@ -4,14 +4,14 @@
 //! leader would step down. To prevent both, a partly received message resets the follower's election timer, and the
 //! follower sends the leader a keep-alive, `Body::Receiving`.
 
-use super::state::Raft;
+use crate::raft::state::Raft;
 use crate::types::message::Body;
 use crate::types::{Hello, NodeId, Term};
 
 impl Raft {
     /// Handles a partly received message from a leader. Only its term and its sender are known, the latter from the
     /// connection's handshake (`hello`). A message from an older term is ignored, so it does not delay an election.
-    pub(super) fn on_partial_message(&mut self, hello: &Hello, term: Term) {
+    pub(in crate::raft) fn on_partial_message(&mut self, hello: &Hello, term: Term) {
         let from = hello.node;
         let could_be_leader = self.peers().contains(&from) && self.leader().is_none_or(|leader| leader == from);
         if term == self.current_term() && could_be_leader && self.check_sender(hello, None) && self.accept_leader(from)
@@ -21,7 +21,7 @@ impl Raft {
     }
 
     /// Handles a follower's keep-alive. The follower cannot send its real reply before it has the complete request.
-    pub(super) fn on_receiving(&mut self, follower: NodeId) {
+    pub(in crate::raft) fn on_receiving(&mut self, follower: NodeId) {
         if let Some(progress) = self.state.progress(follower) {
             progress.on_receiving(self.now);
         }

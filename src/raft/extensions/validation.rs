@@ -2,7 +2,7 @@
 //!
 //! Anybody can connect to a node's port and type a message. One that would break an invariant is reported and ignored.
 
-use super::state::{Raft, State};
+use crate::raft::state::{Raft, State};
 use crate::types::message::{Body, Message};
 use crate::types::{Entry, EntryId, Hello, NodeId, Term};
 
@@ -14,7 +14,7 @@ impl Raft {
     /// Passes a message on to `on_message` if its term is plausible, and its sender is a trusted peer. A peer is
     /// trusted unless its handshake (`hello`) shows that it has lost its data, or belongs to another cluster
     /// (`trust.rs`).
-    pub(super) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
+    pub(in crate::raft) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
         if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
             return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
@@ -37,7 +37,7 @@ impl Raft {
     }
 
     /// Returns true if the indexes are consecutive, and the terms neither decrease nor exceed the current term.
-    pub(super) fn validate_entries(&mut self, leader: NodeId, mut prev: EntryId, entries: &[Entry]) -> bool {
+    pub(in crate::raft) fn validate_entries(&mut self, leader: NodeId, mut prev: EntryId, entries: &[Entry]) -> bool {
         let term = self.current_term();
         for &Entry { id, .. } in entries {
             if id.index != prev.index + 1 || id.term < prev.term || id.term > term {
@@ -51,7 +51,7 @@ impl Raft {
 
     /// Returns false if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its
     /// round is too high. The round is a counter that each AppendEntries carries, and that the reply echoes.
-    pub(super) fn validate_reply(&mut self, from: NodeId, body: &Body) -> bool {
+    pub(in crate::raft) fn validate_reply(&mut self, from: NodeId, body: &Body) -> bool {
         let State::Leader(leader) = &self.state else { return true };
         let (last, last_round) = (self.log.last().index, leader.round);
         self.report_error(match *body {

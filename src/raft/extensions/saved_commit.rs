@@ -5,7 +5,7 @@
 //! refuse a diverged log (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve
 //! *local reads*. These are reads that any node answers from its own state, without contacting the leader.
 
-use super::state::{Raft, SavedCommit};
+use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
@@ -65,7 +65,7 @@ impl Raft {
     /// Updates `saved_commit` at the end of each step. It stops being `Unknown` once this node has caught up with a
     /// leader, and has committed an entry of that leader's term. Only then is the commit index known to be current
     /// (§8).
-    pub(super) fn update_saved_commit(&mut self) {
+    pub(in crate::raft) fn update_saved_commit(&mut self) {
         self.update_missing_entry();
         let index = self.commit_index();
         if matches!(self.saved_commit, SavedCommit::Unknown)

@@ -4,7 +4,7 @@
 //! In the paper, matchIndex never decreases, and the leader would never send them again. Here the leader resets
 //! matchIndex, and resends the entries.
 
-use super::state::{Raft, State};
+use crate::raft::state::{Raft, State};
 use crate::types::{EntryId, NodeId};
 
 impl Raft {
@@ -14,7 +14,7 @@ impl Raft {
     /// acknowledgement. To find out, the leader increments its *round*, a number that each AppendEntries carries and
     /// each reply echoes, and repeats the request. A rejection with the new round is newer than the acknowledgement,
     /// and so proves that the entry is lost.
-    pub(super) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
+    pub(in crate::raft) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         let Some(progress) = leader.progress.get_mut(&follower) else { return false };
         if prev.index > progress.acknowledged_index {

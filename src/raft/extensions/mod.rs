@@ -1,0 +1,29 @@
+//! Additions to the Raft paper. The other files of `raft/` contain the algorithm of the paper.
+//!
+//! Availability:
+//!
+//! - `pre_vote.rs`: a disconnected node does not depose the leader, and a leader without a majority steps down.
+//! - `slow_link.rs`: a message that takes longer than an election timeout to arrive causes no election.
+//!
+//! Lost and damaged disks:
+//!
+//! - `trust.rs`: a node that returns with an empty or different disk cannot vote until it is readmitted.
+//! - `saved_commit.rs`: a node remembers its last committed entry across restarts.
+//! - `missing_entry.rs`: a node that has lost a committed entry waits for it before it starts an election.
+//! - `damaged_follower.rs`: the leader resends entries that a follower has acknowledged and then lost.
+//! - `divergence.rs`: the nodes detect logs that differ after a restore from backup.
+//!
+//! Other:
+//!
+//! - `commit_delay.rs`: under load, a new commit index is sent with the next entry.
+//! - `validation.rs`: a node rejects messages that no correct node can send.
+
+mod commit_delay;
+mod damaged_follower;
+mod divergence;
+mod missing_entry;
+mod pre_vote;
+mod saved_commit;
+mod slow_link;
+mod trust;
+mod validation;
