@@ -18,8 +18,8 @@ use crate::store::Store;
 use crate::store::snapshot::{self, SnapshotError};
 use crate::text::checksum::crc32;
 use crate::text::unpoisoned;
+use crate::types::SnapshotMeta;
 use crate::types::message::StoreChunk;
-use crate::types::{Identity, SnapshotMeta};
 
 /// The buffer size for reading a snapshot.
 const READ_BYTES: usize = 64 * 1024;
@@ -279,11 +279,6 @@ impl Stored {
     /// Returns the state machine in the snapshot.
     pub fn store(&self) -> &Store {
         &self.store
-    }
-
-    /// Returns the identity in the snapshot: the cluster id, and the id of each node's registered data directory.
-    pub fn identity(&self) -> &Identity {
-        self.store.identity()
     }
 }
 

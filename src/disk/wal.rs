@@ -112,14 +112,8 @@ impl Wal {
         self.guarded(|wal| if records.is_empty() { Ok(()) } else { wal.write_batch(records) })
     }
 
-    /// Saves the last committed entry for the next startup (an addition to Raft, see
-    /// `raft/extensions/saved_commit.rs`). The saved entry may lag behind, because it is not synced and errors are
-    /// ignored.
-    pub fn save_commit(&mut self, end: LogEnd) {
-        let _ = self.try_save_commit(end);
-    }
-
-    /// Like [`Wal::save_commit`], but returns the error. It is not fatal, and the call may be repeated.
+    /// Saves the last committed entry for the next startup (`raft/extensions/saved_commit.rs`). The saved entry may lag
+    /// behind, because it is not synced. An error is not fatal, and the call may be repeated.
     pub(crate) fn try_save_commit(&mut self, end: LogEnd) -> Result<(), DiskError> {
         self.commit_file.write(end)
     }

@@ -9,8 +9,8 @@ pub mod mark;
 #[doc(hidden)]
 pub mod notice;
 pub mod order;
-// An unused rate limiter for log lines, kept for compatibility.
 #[doc(hidden)]
+#[path = "../deprecated/pace.rs"]
 pub mod pace;
 pub mod paint;
 mod reason;

@@ -1,8 +1,9 @@
-//! The old names of renamed public methods, so that programs written against a release still compile.
+//! Items that exist only so that programs written against a release still compile: the old names of renamed methods,
+//! and code that the project no longer uses. `pace.rs` is declared as `event::pace`, its released path.
 
 use std::{io::Read, net::TcpStream, sync::Arc, time::Duration};
 
-use crate::disk::{DiskError, LogEnd, Made, Sealed, SnapshotFile, Wal};
+use crate::disk::{DiskError, LogEnd, Made, Sealed, SnapshotFile, Stored, Wal};
 use crate::event::{StartSettings, mark::Life, mark::Mark, repeats::Complaints};
 use crate::http::{Head, HttpError};
 use crate::policy::{Flow, LogFiles, Window};
@@ -15,6 +16,22 @@ use crate::trust::{DiskEntries, Readmission, Standing, Trust};
 use crate::types::message::Message;
 use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Index, NodeId, Record, Term, Token};
 use crate::wire::{client::Request, lines::LineReader, slots::Slot, slots::Slots};
+
+impl Stored {
+    /// Returns the cluster id and the nodes' disk ids in the snapshot.
+    #[doc(hidden)]
+    pub fn identity(&self) -> &Identity {
+        self.store().identity()
+    }
+}
+
+impl Wal {
+    /// Saves the last committed entry for the next startup, and ignores errors.
+    #[doc(hidden)]
+    pub fn save_commit(&mut self, end: LogEnd) {
+        let _ = self.try_save_commit(end);
+    }
+}
 
 /// `Type::old => new(receiver, parameters) -> Result;` defines the hidden, deprecated method `old`, which calls `new`.
 macro_rules! renamed {
