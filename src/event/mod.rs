@@ -5,15 +5,19 @@
 //! may vote again only after another entry has *readmitted* it with its new disk.
 
 pub(crate) mod line;
+#[doc(hidden)]
 pub mod mark;
 #[doc(hidden)]
 pub mod notice;
+#[doc(hidden)]
 pub mod order;
 #[doc(hidden)]
 #[path = "../deprecated/pace.rs"]
 pub mod pace;
+#[doc(hidden)]
 pub mod paint;
 mod reason;
+#[doc(hidden)]
 pub mod repeats;
 mod settings;
 mod span;

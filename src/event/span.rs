@@ -36,7 +36,7 @@ pub struct Span {
     pub opening: EntryText,
     /// The text of the last entry.
     pub closing: EntryText,
-    /// The running checksum of the replicated log up to `last` ([`crate::types::sum`]). `None` if the span is a single
+    /// The running checksum of the replicated log up to `last` (`types/sum.rs`). `None` if the span is a single
     /// entry that is shown in full.
     pub sum: Option<u32>,
 }

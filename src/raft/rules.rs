@@ -25,7 +25,7 @@ pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
     values[majority - 1]
 }
 
-/// The conditions that the algorithm checks. [`TrustRules`] adds those for nodes whose disk was lost or replaced.
+/// The conditions that the algorithm checks. `TrustRules` adds those for nodes whose disk was lost or replaced.
 pub trait Rules: TrustRules {
     // Terms (§5.1).
 

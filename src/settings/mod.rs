@@ -6,6 +6,7 @@
 //! given value, and the allowed values.
 
 pub mod cluster;
+#[doc(hidden)]
 pub mod flags;
 
 use std::collections::BTreeMap;
@@ -21,15 +22,20 @@ use crate::types::NodeId;
 
 /// The allowed election timeouts, in milliseconds. Below the minimum, ordinary scheduling delays would cause timeouts.
 /// Values above the maximum have no practical use.
+#[doc(hidden)]
 pub const ELECTION_TIMEOUT_LIMITS_MS: RangeInclusive<u64> = 50..=600_000;
+#[doc(hidden)]
 pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
 /// The allowed values for the log size that triggers a snapshot, in bytes.
+#[doc(hidden)]
 pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1024;
 /// The maximum length of a setting's value, in bytes.
+#[doc(hidden)]
 pub const MAX_VALUE_BYTES: usize = 4096;
 
 str_enum! {
     /// When to colour the log output.
+    #[doc(hidden)]
     Color:
     /// Only on a terminal.
     Auto "auto",
@@ -47,6 +53,7 @@ impl Color {
 
 /// The validated settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Settings {
     pub id: NodeId,
     pub cluster: Cluster,
@@ -83,6 +90,7 @@ impl Default for ExtraSettings {
 
 /// The action that the command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Wanted {
     /// Run a node with these settings.
     Run(Box<Settings>),
@@ -154,6 +162,7 @@ const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 /// Compose passes missing variables as empty.
 ///
 /// An error is a one-line message. The caller prints it, and exits with code 2.
+#[doc(hidden)]
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
     read_all(args, environment).map(|(action, _)| action)
 }
@@ -330,6 +339,7 @@ pub fn parse_on_off(value: &str) -> Result<bool, String> {
 }
 
 /// Parses an integer within `limits`. `unit` names its unit in the error message.
+#[doc(hidden)]
 pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
     number(value)
         .filter(|number| limits.contains(number))

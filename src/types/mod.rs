@@ -1,15 +1,17 @@
 //! The basic types of the algorithm: node ids, terms, log entries, roles, messages and persistent state.
 //!
-//! Section and figure numbers refer to the Raft paper (Ongaro & Ousterhout, 2014). Most types are plain data. [`field`]
-//! formats and parses ids and checksums, and [`sum`] computes the running checksum of a log.
+//! Section and figure numbers refer to the Raft paper (Ongaro & Ousterhout, 2014). Most types are plain data.
+//! `field.rs` formats and parses ids and checksums, and `sum.rs` computes the running checksum of a log.
 
 mod command;
+#[doc(hidden)]
 pub mod field;
 mod identity;
 mod ids;
 pub mod message;
 mod record;
 mod role;
+#[doc(hidden)]
 pub mod sum;
 
 pub use crate::text::MAX_NUMBER;

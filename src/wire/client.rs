@@ -79,7 +79,7 @@ pub enum Request {
     /// Requests the duration of the disk sync in progress.
     Disk,
     /// Streams the node's log output. With `past`, it starts with the recent lines. With `marks`, each line ends with
-    /// its checksum tag, a [`Mark`](crate::event::mark::Mark).
+    /// its checksum tag, a `Mark`.
     Watch { past: bool, marks: bool },
     /// Injects a fault, if the node was started with `--faults on`.
     Fault(Fault),

@@ -2,11 +2,11 @@
 //! with `\n`, so `nc` works as a client.
 //!
 //! - [`lines`]: reads lines from a stream, with limits on untrusted input
-//! - [`entry`]: the text format of a log entry, which is also used on disk
+//! - `entry`: the text format of a log entry, which is also used on disk
 //! - [`peer`]: the `hello` handshake and the Raft messages
 //! - [`fault`]: the faults that a client can inject
-//! - [`slots`]: limits a server's connections, and evicts idle ones
-//! - [`linger`](mod@linger): closes a connection gracefully
+//! - `slots`: limits a server's connections, and evicts idle ones
+//! - `linger`: closes a connection gracefully
 //! - `socket`: socket options that work on every system
 //! - [`client`]: client requests and responses
 //! - `status`: the response that describes a node's state
@@ -17,11 +17,14 @@
 //! Encoders leave it to the caller to add the `\n`.
 
 pub mod client;
+#[doc(hidden)]
 pub mod entry;
 pub mod fault;
 pub mod lines;
+#[doc(hidden)]
 pub mod linger;
 pub mod peer;
+#[doc(hidden)]
 pub mod slots;
 #[doc(hidden)]
 pub mod socket;
