@@ -7,11 +7,11 @@
 use std::ops::RangeInclusive;
 
 use super::bugs::Mutant;
-use super::chronicle::Chronicle;
+use super::checker::Checked;
 use super::disk::SimDisk;
-use super::judge::Checked;
 use super::profile::{Fault, Profile, pick};
 use super::run::{Outcome, Plan, play, try_seeds};
+use super::trace::Chronicle;
 use super::world::World;
 use crate::disk::{LogEnd, committed};
 use crate::event::{Event, Fact};

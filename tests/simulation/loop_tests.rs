@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::chronicle::Chronicle;
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
+use super::trace::Chronicle;
 use super::world::World;
 use crate::event::Fact;
 use crate::node::inbox::Incoming;

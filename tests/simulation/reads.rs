@@ -28,8 +28,8 @@ use crate::text::random::Random;
 use crate::types::{Command, Entry, EntryId, Index, KeyWrite, LOG_KEY, WriteKind};
 use crate::wire::client::{Answer, Request};
 
+use super::checker::{Checked, Failure, Judge, fail};
 use super::history::{self, Done, List, Operation, Verdict};
-use super::judge::{Checked, Failure, Judge, fail};
 
 /// Keys that are in use at the same time.
 const KEYS: u64 = 3;

@@ -1,9 +1,9 @@
 //! Performs the operations that `io.rs` has recorded, in simulated time, and checks each against the node's disk.
 
-use super::clients::is_refusal;
+use super::checker::{Checked, fail};
 use super::io::Operation;
-use super::judge::{Checked, fail};
 use super::profile::{chance, in_lab};
+use super::workload::is_refusal;
 use super::world::{Work, World};
 use crate::disk::LogEnd;
 use crate::event::{Event, Fact};

@@ -1,8 +1,8 @@
 //! The background threads of a simulated node. They write and verify snapshots, and send and store their chunks.
 
+use super::checker::{Checked, fail};
 use super::disk::Snapshot;
 use super::io::{ReceivedSnapshot, disk_error};
-use super::judge::{Checked, fail};
 use super::profile::{MS, Micros, between, chance};
 use super::world::{Work, World};
 use crate::node::inbox::{Incoming, SnapshotResult};

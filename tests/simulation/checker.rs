@@ -20,8 +20,8 @@ use crate::verify::property::Violation;
 
 use super::damage::Damage;
 use super::disk::SimDisk;
+use super::disk_tracker::{Ledger, Snapshots};
 use super::io::Operation;
-use super::ledger::{Ledger, Snapshots};
 use super::profile::Profile;
 use super::reads::{Answered, Versions};
 

@@ -4,8 +4,8 @@
 //! pre-vote and check-quorum, some links are cut for good. If one node still has a majority around it that could vote
 //! for it, the cluster must go on (Cloudflare's outage of 2020 was a cluster that did not).
 
+use super::checker::{Checked, fail};
 use super::disk::SimDisk;
-use super::judge::{Checked, fail};
 use super::profile::{ELECTION_TIMEOUT, Fault, Micros, pick};
 use super::world::{Happening, Work, World};
 

@@ -7,8 +7,8 @@ use crate::store::snapshot;
 use crate::types::sum::chain_entry;
 use crate::types::{DiskId, Entry, Index, NodeId, Persistent, SnapshotMeta, Term};
 
+use super::checker::{Checked, fail};
 use super::disk::SimDisk;
-use super::judge::{Checked, fail};
 
 #[derive(Default)]
 pub struct Ledger {

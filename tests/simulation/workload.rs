@@ -12,8 +12,8 @@ use crate::text::random::Random;
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, LOG_KEY, Session, Token, WriteKind};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
+use super::checker::{Checked, Judge, fail};
 use super::history::List;
-use super::judge::{Checked, Judge, fail};
 use super::network::delay;
 use super::profile::{Micros, Profile, chance, pick};
 use super::reads::{Answered, Reading, Reads};

@@ -19,11 +19,11 @@ use crate::types::{Command, Term};
 use crate::wire::client::{Answer, NodeStatus, Request};
 
 use super::bugs::Mutant;
-use super::clients::Op;
-use super::judge::{Checked, fail};
+use super::checker::{Checked, fail};
 use super::long_lived::Program;
 use super::profile::{MS, Micros, between, chance, in_lab, in_world};
 use super::reads::{Answered, Reading};
+use super::workload::Op;
 use super::world::{Happening, To, World};
 
 /// The default of `client --timeout`.
