@@ -20,29 +20,29 @@ use crate::verify::property::Violation;
 
 use super::damage::Damage;
 use super::disk::SimDisk;
-use super::disk_tracker::{Ledger, Snapshots};
+use super::disk_tracker::{DiskTracker, SnapshotChecker};
 use super::io::Operation;
 use super::profile::Profile;
-use super::reads::{Answered, Versions};
+use super::reads::{ReadResult, Versions};
 
 /// Which check failed, and how.
 #[derive(Clone, Debug)]
 pub struct Failure {
     pub check: String,
-    pub why: String,
+    pub details: String,
 }
 
-pub type Checked = Result<(), Failure>;
+pub type CheckResult = Result<(), Failure>;
 
-pub fn fail<T>(check: &str, why: String) -> Result<T, Failure> {
-    Err(Failure { check: check.to_owned(), why })
+pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
+    Err(Failure { check: check.to_owned(), details })
 }
 
 /// The observer.
 #[derive(Default)]
-pub struct Judge {
+pub struct Checker {
     /// Off: it judges only events and clients' answers, as a user could.
-    pub sees_inside: bool,
+    pub white_box: bool,
     size: u64,
     audit: Audit,
     /// The highest index that a node acknowledged in a term.
@@ -56,9 +56,9 @@ pub struct Judge {
     /// Every applied string, and its place.
     strings: HashMap<Arc<str>, EntryId>,
     versions: Versions,
-    pub ledger: Ledger,
+    pub disk_tracker: DiskTracker,
     pub damages: Vec<Damage>,
-    snapshots: Snapshots,
+    snapshots: SnapshotChecker,
     /// Cluster and disks, after each entry that names some.
     identities: BTreeMap<Index, Identity>,
 }
@@ -81,9 +81,9 @@ fn without_session(command: &Command) -> Command {
     }
 }
 
-impl Judge {
-    pub fn new(profile: &Profile, sees_inside: bool) -> Judge {
-        Judge { sees_inside, size: profile.size, ..Judge::default() }
+impl Checker {
+    pub fn new(profile: &Profile, white_box: bool) -> Checker {
+        Checker { white_box, size: profile.size, ..Checker::default() }
     }
 
     pub fn majority(&self) -> usize {
@@ -92,75 +92,75 @@ impl Judge {
 
     /// A node has applied everything through `applied`: it knows exactly the disks that the committed log names there.
     /// As long as that names no cluster, a node may remember the disks that it has met.
-    pub fn knows_disks(&self, node: NodeId, applied: Index, identity: &Identity) -> Checked {
-        let least =
+    pub fn check_identity(&self, node: NodeId, applied: Index, identity: &Identity) -> CheckResult {
+        let lower =
             self.identities.range(..=applied).next_back().map(|(_, identity)| identity.clone()).unwrap_or_default();
-        let most = self.store.identity();
-        let is_named = self.sees_inside && identity.cluster.is_some();
-        if is_named && (identity.merged(&least) != *identity || most.merged(identity) != *most) {
-            let why = format!("{node} has applied {applied} and knows {identity:?}, not {least:?} to {most:?}");
-            return fail("identity follows the log", why);
+        let upper = self.store.identity();
+        let is_checkable = self.white_box && identity.cluster.is_some();
+        if is_checkable && (identity.merged(&lower) != *identity || upper.merged(identity) != *upper) {
+            let details = format!("{node} has applied {applied} and knows {identity:?}, not {lower:?} to {upper:?}");
+            return fail("identity follows the log", details);
         }
         Ok(())
     }
 
     /// A node has a snapshot with this text.
-    pub fn snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> Checked {
-        if self.sees_inside { self.snapshots.check(node, meta, &self.committed) } else { Ok(()) }
+    pub fn check_snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> CheckResult {
+        if self.white_box { self.snapshots.check(node, meta, &self.committed) } else { Ok(()) }
     }
 
     /// A node has everything: its state must be right, too.
-    pub fn is_even(&self, node: NodeId, store: &Store) -> Checked {
-        match self.sees_inside && *store != self.store {
+    pub fn check_store(&self, node: NodeId, store: &Store) -> CheckResult {
+        match self.white_box && *store != self.store {
             true => fail("state machines equal", format!("{node} has {store:?}, not {:?}", self.store)),
             false => Ok(()),
         }
     }
 
     /// A line of a node's log.
-    pub fn logged(&mut self, event: &Event) -> Checked {
+    pub fn check_event(&mut self, event: &Event) -> CheckResult {
         if let Fact::Replicated { last, on, .. } = &event.fact
-            && self.sees_inside
+            && self.white_box
             && self.acknowledged.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
         {
             return fail("acks truthful", format!("{} counts {last} on {on}, which never said so", event.node));
         }
         if let Fact::Error { text } = &event.fact
             && self.is_false_alarm(text)
-            && !self.damages.iter().any(|damage| damage.explains_error(event.node, text))
+            && !self.damages.iter().any(|damage| damage.excuses_error(event.node, text))
         {
             return fail("no false alarm", format!("{}: {text}", event.node));
         }
-        let wrong = self.audit.observe(&Arc::new(event.clone()));
-        self.contradicts(wrong)
+        let violations = self.audit.observe(&Arc::new(event.clone()));
+        self.check_violations(violations)
     }
 
     /// Simulated nodes are honest, and simulated disks lose nothing that was synced. So an ERROR line must name a disk
     /// that was exchanged, or a snapshot that the simulation has broken.
     fn is_false_alarm(&self, text: &str) -> bool {
-        let is_exchanged = |word| hex(word, 16).is_some_and(|id| self.ledger.was_exchanged(DiskId(id)));
-        !text.contains(": simulated;") && !text.split([' ', ',', ':', ';']).any(is_exchanged)
+        let is_swapped_disk = |word| hex(word, 16).is_some_and(|id| self.disk_tracker.was_swapped(DiskId(id)));
+        !text.contains(": simulated;") && !text.split([' ', ',', ':', ';']).any(is_swapped_disk)
     }
 
     /// All lines are there.
-    pub fn ends(&mut self) -> Checked {
-        let wrong = self.audit.finish();
-        self.contradicts(wrong)
+    pub fn finish(&mut self) -> CheckResult {
+        let violations = self.audit.finish();
+        self.check_violations(violations)
     }
 
-    fn contradicts(&self, wrong: Vec<Violation>) -> Checked {
-        let is_explained = |violation: &Violation| self.damages.iter().any(|damage| damage.explains(violation));
-        let Some(violation) = wrong.iter().find(|violation| !is_explained(violation)) else { return Ok(()) };
-        let mut why = format!("{violation}\n    event:   {:?}", violation.event);
+    fn check_violations(&self, violations: Vec<Violation>) -> CheckResult {
+        let is_excused = |violation: &Violation| self.damages.iter().any(|damage| damage.excuses(violation));
+        let Some(violation) = violations.iter().find(|violation| !is_excused(violation)) else { return Ok(()) };
+        let mut details = format!("{violation}\n    event:   {:?}", violation.event);
         if let Some(earlier) = &violation.earlier {
-            why.push_str(&format!("\n    earlier: {earlier:?}"));
+            details.push_str(&format!("\n    earlier: {earlier:?}"));
         }
-        fail(&violation.property.to_string(), why)
+        fail(&violation.property.to_string(), details)
     }
 
     /// The output of an iteration is limited by its input.
-    pub fn iterated(&self, node: NodeId, inputs: usize, operations: &VecDeque<Operation>) -> Checked {
-        if !self.sees_inside {
+    pub fn check_iteration(&self, node: NodeId, inputs: usize, operations: &VecDeque<Operation>) -> CheckResult {
+        if !self.white_box {
             return Ok(());
         }
         let (mut messages, mut followers) = (0, Vec::new());
@@ -185,13 +185,13 @@ impl Judge {
 
     /// The commit index was `before`. It never goes back within a life, and a leader moves it only to an entry of its
     /// own term (§5.4.2).
-    pub fn commit_index_moved(&self, node: NodeId, before: Index, raft: &Raft) -> Checked {
+    pub fn check_commit_index(&self, node: NodeId, before: Index, raft: &Raft) -> CheckResult {
         let (after, term) = (raft.commit_index(), raft.current_term());
-        if self.sees_inside && after < before {
+        if self.white_box && after < before {
             return fail("commit index grows", format!("the commit index of {node} falls from {before} to {after}"));
         }
         match raft.log().id(after) {
-            Some(id) if self.sees_inside && after > before && raft.role() == Role::Leader && id.term != term => {
+            Some(id) if self.white_box && after > before && raft.role() == Role::Leader && id.term != term => {
                 fail("commit rule 5.4.2", format!("{node}, leader of t{term}, commits by counting {id}"))
             }
             _ => Ok(()),
@@ -199,55 +199,63 @@ impl Judge {
     }
 
     /// A message leaves `node`. Does its disk hold what the message says? (Design rule 3.)
-    pub fn left(&mut self, node: NodeId, to: NodeId, message: &Message, role: Role, disks: &[SimDisk]) -> Checked {
-        if !self.sees_inside {
+    pub fn check_sent_message(
+        &mut self,
+        node: NodeId,
+        to: NodeId,
+        message: &Message,
+        role: Role,
+        disks: &[SimDisk],
+    ) -> CheckResult {
+        if !self.white_box {
             return Ok(());
         }
         let disk = &disks[node.0 as usize - 1];
         let durable = &disk.durable;
         if message.term != durable.current_term {
-            let why = format!("{node} speaks of t{}, its disk of t{}", message.term, durable.current_term);
-            return fail("message before its record", why);
+            let details = format!("{node} speaks of t{}, its disk of t{}", message.term, durable.current_term);
+            return fail("message before its record", details);
         }
         match &message.body {
             Body::RequestVote { last, .. } => {
-                let held = durable.last();
+                let last_durable = durable.last();
                 // A node that has heard of a leader in the same step may have another log now, and cannot win any more.
-                if *last != held && role == Role::Candidate {
-                    let why = format!("{node} asks for votes with {last}, its disk ends at {held}");
-                    return fail("message before its record", why);
+                if *last != last_durable && role == Role::Candidate {
+                    let details = format!("{node} asks for votes with {last}, its disk ends at {last_durable}");
+                    return fail("message before its record", details);
                 }
-                self.voted(node, message.term, node, disk)
+                self.check_vote(node, message.term, node, disk)
             }
-            Body::RequestVoteReply { granted: true } => self.voted(node, message.term, to, disk),
+            Body::RequestVoteReply { granted: true } => self.check_vote(node, message.term, to, disk),
             Body::AppendEntries { prev, commit, entries, .. } => {
-                self.append_left(node, message.term, (*prev, *commit, entries), disks)
+                self.check_append_entries(node, message.term, (*prev, *commit, entries), disks)
             }
-            Body::Matched { index, .. } => self.acknowledges(node, to, message.term, *index, disks),
+            Body::Matched { index, .. } => self.check_ack(node, to, message.term, *index, disks),
             _ => Ok(()),
         }
     }
 
-    fn voted(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> Checked {
+    fn check_vote(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> CheckResult {
         if disk.durable.voted_for != Some(candidate) {
-            let why = format!("{node} votes for {candidate} in t{term}, its disk says {:?}", disk.durable.voted_for);
-            return fail("message before its record", why);
+            let details =
+                format!("{node} votes for {candidate} in t{term}, its disk says {:?}", disk.durable.voted_for);
+            return fail("message before its record", details);
         }
-        self.ledger.voted(node, disk.id, term, candidate)
+        self.disk_tracker.record_vote(node, disk.id, term, candidate)
     }
 
     /// Only a node that a true majority elected sends AppendEntries, and only from its own log.
-    fn append_left(
+    fn check_append_entries(
         &mut self,
         node: NodeId,
         term: Term,
         (prev, commit, entries): (EntryId, Index, &[Entry]),
         disks: &[SimDisk],
-    ) -> Checked {
+    ) -> CheckResult {
         let disk = &disks[node.0 as usize - 1];
         if !self.leaders.contains_key(&term) {
-            let own = disk.durable.voted_for == Some(node) && self.ledger.vote_counts(disk.id, term);
-            let votes = usize::from(own) + self.ledger.votes_for(node, term);
+            let has_own_vote = disk.durable.voted_for == Some(node) && self.disk_tracker.vote_counts(disk.id, term);
+            let votes = usize::from(has_own_vote) + self.disk_tracker.votes_for(node, term);
             if votes < self.majority() {
                 return fail("elected by a majority", format!("{node} leads t{term} with {votes} true votes"));
             }
@@ -262,38 +270,42 @@ impl Judge {
         if entries.len() > MAX_APPEND_ENTRIES {
             return fail("bounded queues", format!("{node} sends {} entries at once", entries.len()));
         }
-        let held = |index: Index| disk.entry(index);
-        if !disk.has(prev) || !entries.iter().all(|entry| held(entry.id.index) == Some(entry)) {
+        let entry_at = |index: Index| disk.entry(index);
+        if !disk.has(prev) || !entries.iter().all(|entry| entry_at(entry.id.index) == Some(entry)) {
             return fail("sends its own log", format!("{node} sends entries after {prev} that it does not have"));
         }
-        let known = self.committed.len() as Index;
-        if commit > known {
-            let newly: Option<Vec<Entry>> = (known + 1..=commit).map(|index| held(index).cloned()).collect();
-            let Some(newly) = newly else {
+        let known_commit = self.committed.len() as Index;
+        if commit > known_commit {
+            let new_entries: Option<Vec<Entry>> =
+                (known_commit + 1..=commit).map(|index| entry_at(index).cloned()).collect();
+            let Some(new_entries) = new_entries else {
                 return fail("commit by majority", format!("{node} tells commit {commit}, behind its log"));
             };
-            newly.iter().try_for_each(|entry| self.commit(node, entry, disks))?;
+            new_entries.iter().try_for_each(|entry| self.record_commit(node, entry, disks))?;
         }
         Ok(())
     }
 
     /// An acknowledgement: the log on disk equals the leader's through `index`.
-    fn acknowledges(&mut self, node: NodeId, to: NodeId, term: Term, index: Index, disks: &[SimDisk]) -> Checked {
+    fn check_ack(&mut self, node: NodeId, to: NodeId, term: Term, index: Index, disks: &[SimDisk]) -> CheckResult {
         let durable = &disks[node.0 as usize - 1].durable;
         if index > durable.last().index {
-            let why = format!("{node} acknowledges {index}, its disk ends at {}", durable.last());
-            return fail("message before its record", why);
+            let details = format!("{node} acknowledges {index}, its disk ends at {}", durable.last());
+            return fail("message before its record", details);
         }
         let highest = self.acknowledged.entry((node, term)).or_default();
         *highest = index.max(*highest);
-        let Some(mine) = durable.entry(index) else { return Ok(()) };
+        let Some(follower_entry) = durable.entry(index) else { return Ok(()) };
         let leader = &disks[to.0 as usize - 1];
         if leader.durable.current_term == term && self.leaders.get(&term) == Some(&(to, leader.id)) {
             // The leader may have lost unsynced entries in a crash. Then it leads no more in this term, and an entry of
             // the next may be under way to the disk.
-            let theirs = leader.entry(index).filter(|theirs| theirs.id.term <= term);
-            if theirs.is_some_and(|theirs| theirs != mine) {
-                return fail("acks truthful", format!("{node} acknowledges {}, {to} has another entry there", mine.id));
+            let leader_entry = leader.entry(index).filter(|leader_entry| leader_entry.id.term <= term);
+            if leader_entry.is_some_and(|leader_entry| leader_entry != follower_entry) {
+                return fail(
+                    "acks truthful",
+                    format!("{node} acknowledges {}, {to} has another entry there", follower_entry.id),
+                );
             }
         }
         Ok(())
@@ -301,27 +313,27 @@ impl Judge {
 
     /// A node prints that entries are committed. They must be on its disk, and in its file `committed` unless
     /// that write has failed.
-    pub fn reports_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> Checked {
+    pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let SimDisk { durable, committed, failed_commit, .. } = &disks[node.0 as usize - 1];
         for entry in raft.log().range(span.first.index.max(raft.log().base().index + 1), span.last.index) {
-            self.commit(node, entry, disks)?;
-            if self.sees_inside && durable.entry(entry.id.index) != Some(entry) {
+            self.record_commit(node, entry, disks)?;
+            if self.white_box && durable.entry(entry.id.index) != Some(entry) {
                 return fail("message before its record", format!("{node} applies {}, not on its disk", entry.id));
             }
         }
-        if self.sees_inside && failed_commit.or(*committed).is_none_or(|saved| saved.last.index < span.last.index) {
+        if self.white_box && failed_commit.or(*committed).is_none_or(|saved| saved.last.index < span.last.index) {
             return fail("commit is saved", format!("{node} commits {}, but has saved {committed:?}", span.last));
         }
         Ok(())
     }
 
     /// A node writes the file `committed`, which must never be ahead of the log on disk.
-    pub fn saves_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> Checked {
+    pub fn check_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let mut new_entries = raft.log().range(self.committed.len() as Index + 1, last.index);
-        new_entries.try_for_each(|entry| self.commit(node, entry, disks))?;
-        if self.sees_inside && !disks[node.0 as usize - 1].durable.has(last) {
+        new_entries.try_for_each(|entry| self.record_commit(node, entry, disks))?;
+        if self.white_box && !disks[node.0 as usize - 1].durable.has(last) {
             return fail("saved commit is durable", format!("{node} saves {last} as committed, not on its disk"));
         }
         Ok(())
@@ -329,42 +341,42 @@ impl Judge {
 
     /// A node writes an identity, so the entries that name its disks must be committed. The node may crash before it
     /// says so.
-    pub fn writes_identity(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> Checked {
+    pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
         for entry in raft.log().range(self.committed.len() as Index + 1, raft.commit_index()) {
             let known = self.store.identity();
             if identity.cluster.is_some() && known.merged(identity) != *known {
-                self.commit(raft.hello().node, entry, disks)?;
+                self.record_commit(raft.hello().node, entry, disks)?;
             }
         }
         Ok(())
     }
 
     /// An entry is committed: the same for all, and new ones only on a true majority of disks.
-    fn commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> Checked {
-        let at = entry.id.index as usize - 1;
-        if let Some(known) = self.committed.get(at) {
-            return match known == entry || !self.sees_inside {
+    fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
+        let position = entry.id.index as usize - 1;
+        if let Some(known) = self.committed.get(position) {
+            return match known == entry || !self.white_box {
                 true => Ok(()),
                 false => fail("one history", format!("{node} commits {}, but {} is committed", entry.id, known.id)),
             };
         }
-        if self.sees_inside {
-            let copies = self.ledger.copies(entry, disks);
+        if self.white_box {
+            let copies = self.disk_tracker.count_copies(entry, disks);
             if copies < self.majority() {
-                let why = format!("{node} commits {}, which {copies} of {} disks hold", entry.id, self.size);
-                return fail("commit by majority", why);
+                let details = format!("{node} commits {}, which {copies} of {} disks hold", entry.id, self.size);
+                return fail("commit by majority", details);
             }
         }
         self.committed.push(entry.clone());
         if let Command::Readmit { node, disk } = entry.command {
-            self.ledger.readmitted(node, disk, entry.id.term);
+            self.disk_tracker.record_readmission(node, disk, entry.id.term);
         }
         let result = self.store.apply(entry);
         if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
             self.identities.insert(entry.id.index, self.store.identity().clone());
         }
         if let Applied::Ok(id) = result {
-            self.versions.wrote(entry);
+            self.versions.record_write(entry);
             for text in strings_of(&entry.command) {
                 if let Some(first) = self.strings.insert(text.clone(), id) {
                     return fail("exactly once", format!("{text:?} is written twice: {first} and {id}"));
@@ -376,11 +388,11 @@ impl Judge {
     }
 
     /// A client got "ok" for its change, by this entry.
-    pub fn was_done(&self, id: EntryId, command: &Command) -> Checked {
-        let at = id.index as usize - 1;
-        let entry = self.committed.get(at).filter(|entry| entry.id == id);
-        let same = entry.is_some_and(|entry| without_session(&entry.command) == without_session(command));
-        match same && self.results[at] == Applied::Ok(id) {
+    pub fn check_acknowledged(&self, id: EntryId, command: &Command) -> CheckResult {
+        let position = id.index as usize - 1;
+        let entry = self.committed.get(position).filter(|entry| entry.id == id);
+        let is_same_command = entry.is_some_and(|entry| without_session(&entry.command) == without_session(command));
+        match is_same_command && self.results[position] == Applied::Ok(id) {
             true => Ok(()),
             false => {
                 fail("acknowledged", format!("{} is answered ok {id}, there is {entry:?}", command.display_text()))
@@ -390,19 +402,19 @@ impl Judge {
 
     /// The answer to a read that must see everything through `prefix`. Was that the state there? Returns the prefix of
     /// the answer.
-    pub fn prefix_of(&self, key: &str, from: Index, prefix: Index, answered: &Answered) -> Result<Index, Failure> {
-        let right = match answered {
-            _ if !self.sees_inside => true,
-            Answered::List(list) => self.versions.is_state(key, prefix, list.as_ref()),
-            Answered::Log(strings) => {
+    pub fn check_read(&self, key: &str, from: Index, prefix: Index, result: &ReadResult) -> Result<Index, Failure> {
+        let is_correct = match result {
+            _ if !self.white_box => true,
+            ReadResult::List(list) => self.versions.has_value_at(key, prefix, list.as_ref()),
+            ReadResult::Log(strings) => {
                 let all = self.store.strings();
                 let (start, end) = (all.position_of(from), all.position_of(prefix + 1));
                 all.iter_from(start).take(end.saturating_sub(start)).eq(strings)
             }
         };
-        match right {
+        match is_correct {
             true => Ok(prefix),
-            false => fail("linearizable", format!("a read of {key:?} that knew {prefix} gives {answered:?}")),
+            false => fail("linearizable", format!("a read of {key:?} that knew {prefix} gives {result:?}")),
         }
     }
 }

@@ -15,9 +15,9 @@ pub struct Clock {
 }
 
 impl Clock {
-    pub fn new(profile: &Profile, random: &mut Random) -> Clock {
-        let period = 1000 + between(random, (0, 2 * profile.skew)) - profile.skew;
-        Clock { offset: random.below(1_000_000), period, scale: if profile.lab_timers { LAB_SCALE } else { 1 } }
+    pub fn new(profile: &Profile, rng: &mut Random) -> Clock {
+        let period = 1000 + between(rng, (0, 2 * profile.max_clock_drift)) - profile.max_clock_drift;
+        Clock { offset: rng.below(1_000_000), period, scale: if profile.lab_timers { LAB_SCALE } else { 1 } }
     }
 
     /// Converts a simulated duration to the node's unit, without drift.
@@ -31,7 +31,7 @@ impl Clock {
     }
 
     /// Returns the first simulated time at which this clock shows at least `time`.
-    pub fn when(&self, time: Duration) -> Micros {
+    pub fn sim_time_at(&self, time: Duration) -> Micros {
         let ticks = (time.as_nanos() as u64).div_ceil(1000 * self.scale);
         (ticks.saturating_sub(self.offset) * self.period).div_ceil(1000)
     }

@@ -23,9 +23,9 @@ const RUNS: [&str; 6] = [
 const RELEASED: &str = include_str!("../nodes/logs/released.log");
 
 /// What people search a log for.
-fn any_word(random: &mut Random) -> &'static str {
+fn random_keyword(rng: &mut Random) -> &'static str {
     let words = "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT PEER CLIENT LEADER node_2";
-    words.split(' ').nth(random.below(12) as usize).unwrap_or_default()
+    words.split(' ').nth(rng.below(12) as usize).unwrap_or_default()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,94 +38,96 @@ pub enum Expected {
 use Expected::{NoFail, Pass};
 
 /// What is done to the lines of a run, and the files that come of it.
-type Treatment = fn(&[&str], &mut Random) -> Vec<String>;
+type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
-const TREATMENTS: [(&str, Expected, Treatment); 40] = [
+const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("as it is", Pass, |lines, _| vec![joined(lines)]),
     ("cat twice", Pass, |lines, _| vec![joined(&[lines, lines].concat())]),
     ("the same file twice", Pass, |lines, _| vec![joined(lines), joined(lines)]),
     ("tac", Pass, |lines, _| vec![joined(&lines.iter().rev().copied().collect::<Vec<_>>())]),
-    ("sort", Pass, |lines, _| sorted(lines, 0)),
-    ("sort by the time", Pass, |lines, _| sorted(lines, 1)),
-    ("sort by the term", Pass, |lines, _| sorted(lines, 3)),
-    ("sort by the text", Pass, |lines, _| sorted(lines, 5)),
-    ("shuf", Pass, |lines, random| vec![joined(&shuffled(lines.to_vec(), random))]),
-    ("a file for each node", Pass, |lines, random| shuffled(grouped(lines, |_, line| node(line)), random)),
-    ("a file for each process", Pass, processes),
-    ("a terminal's width", Pass, |lines, random| vec![wrapped(lines, 60 + random.below(110) as usize, false)]),
-    ("a terminal's width, and its blanks", Pass, |lines, random| {
-        vec![wrapped(lines, 60 + random.below(110) as usize, true)]
+    ("sort", Pass, |lines, _| sort_lines(lines, 0)),
+    ("sort by the time", Pass, |lines, _| sort_lines(lines, 1)),
+    ("sort by the term", Pass, |lines, _| sort_lines(lines, 3)),
+    ("sort by the text", Pass, |lines, _| sort_lines(lines, 5)),
+    ("shuf", Pass, |lines, rng| vec![joined(&shuffled(lines.to_vec(), rng))]),
+    ("a file for each node", Pass, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
+    ("a file for each process", Pass, split_by_process),
+    ("a terminal's width", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, false)]),
+    ("a terminal's width, and its blanks", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, true)]),
+    ("blanks squeezed", Pass, |lines, _| {
+        map_lines(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))
     }),
-    ("blanks squeezed", Pass, |lines, _| each(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))),
-    ("blanks that do not break", Pass, |lines, _| each(lines, |line| line.replace(' ', "\u{a0}"))),
-    ("curly quotes", Pass, |lines, _| each(lines, |line| line.replace(" \"", " “").replace('"', "”"))),
+    ("blanks that do not break", Pass, |lines, _| map_lines(lines, |line| line.replace(' ', "\u{a0}"))),
+    ("curly quotes", Pass, |lines, _| map_lines(lines, |line| line.replace(" \"", " “").replace('"', "”"))),
     ("line ends made blanks", Pass, |lines, _| vec![lines.join(" ")]),
     ("line ends deleted", Pass, |lines, _| vec![lines.concat()]),
-    ("a remark after each line", Pass, |lines, _| each(lines, |line| format!("{line}  ◀ why \"now\"?"))),
-    ("a quoted mail", Pass, |lines, _| each(lines, |line| format!("> {line}"))),
-    ("a clock 2 h ahead after a start", Pass, |lines, random| ahead(lines, 2, random)),
-    ("a clock 22 h ahead after a start", Pass, |lines, random| ahead(lines, 22, random)),
-    ("a clock 1 h ahead for a while", Pass, |lines, random| {
-        let first = random.below(lines.len() as u64) as usize;
-        let end = first + random.below(lines.len() as u64) as usize;
-        clocked(lines, 1, |number, line| (first..end).contains(&number) && node(line) == node(lines[first]))
+    ("a remark after each line", Pass, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
+    ("a quoted mail", Pass, |lines, _| map_lines(lines, |line| format!("> {line}"))),
+    ("a clock 2 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 2, rng)),
+    ("a clock 22 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 22, rng)),
+    ("a clock 1 h ahead for a while", Pass, |lines, rng| {
+        let first = rng.below(lines.len() as u64) as usize;
+        let end = first + rng.below(lines.len() as u64) as usize;
+        shift_clock(lines, 1, |number, line| {
+            (first..end).contains(&number) && node_name(line) == node_name(lines[first])
+        })
     }),
-    ("all clocks set back by 1 h", Pass, |lines, random| {
-        let first = random.below(lines.len() as u64) as usize;
-        clocked(lines, 1, |number, _| number < first)
+    ("all clocks set back by 1 h", Pass, |lines, rng| {
+        let first = rng.below(lines.len() as u64) as usize;
+        shift_clock(lines, 1, |number, _| number < first)
     }),
-    ("a clock that jumps, sorted by time", Pass, |lines, random| {
-        let text = ahead(lines, 1, random).concat();
-        sorted(&text.lines().collect::<Vec<_>>(), 1)
+    ("a clock that jumps, sorted by time", Pass, |lines, rng| {
+        let text = shift_clock_after_start(lines, 1, rng).concat();
+        sort_lines(&text.lines().collect::<Vec<_>>(), 1)
     }),
     ("letters of a code page", NoFail, |lines, _| {
-        each(lines, |line| line.bytes().map(|byte| if byte < 128 { char::from(byte) } else { '╨' }).collect())
+        map_lines(lines, |line| line.bytes().map(|byte| if byte < 128 { char::from(byte) } else { '╨' }).collect())
     }),
-    ("secrets masked", NoFail, |lines, _| each(lines, |line| line.replace('5', "***"))),
-    ("cut at a width", NoFail, |lines, random| {
-        let width = 60 + random.below(110) as usize;
+    ("secrets masked", NoFail, |lines, _| map_lines(lines, |line| line.replace('5', "***"))),
+    ("cut at a width", NoFail, |lines, rng| {
+        let width = 60 + rng.below(110) as usize;
         vec![lines.iter().map(|line| line.chars().take(width).collect::<String>() + "\n").collect()]
     }),
-    ("without marks", NoFail, |lines, _| each(lines, |line| Mark::strip(line).to_owned())),
-    ("without lines in a row", NoFail, |lines, random| {
-        let first = random.below(lines.len() as u64) as usize;
-        let end = (first + 1 + random.below(10) as usize).min(lines.len());
+    ("without marks", NoFail, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
+    ("without lines in a row", NoFail, |lines, rng| {
+        let first = rng.below(lines.len() as u64) as usize;
+        let end = (first + 1 + rng.below(10) as usize).min(lines.len());
         vec![joined(&[&lines[..first], &lines[end..]].concat())]
     }),
-    ("without lines of one node in a row", NoFail, |lines, random| {
-        swallowed(lines, random.below(lines.len() as u64) as usize, 1 + random.below(20) as usize)
+    ("without lines of one node in a row", NoFail, |lines, rng| {
+        drop_node_lines(lines, rng.below(lines.len() as u64) as usize, 1 + rng.below(20) as usize)
     }),
-    ("without the first lines of a process", NoFail, |lines, random| {
-        let start = any_start(lines, random);
-        swallowed(lines, start, 1 + random.below(20) as usize)
+    ("without the first lines of a process", NoFail, |lines, rng| {
+        let start = random_start_line(lines, rng);
+        drop_node_lines(lines, start, 1 + rng.below(20) as usize)
     }),
-    ("without some lines", NoFail, |lines, random| {
-        let one_in = 2 + random.below(100);
-        matching(lines, |_| random.below(one_in) > 0)
+    ("without some lines", NoFail, |lines, rng| {
+        let one_in = 2 + rng.below(100);
+        filter_lines(lines, |_| rng.below(one_in) > 0)
     }),
-    ("a file for each process but one", NoFail, |lines, random| processes(lines, random).split_off(1)),
-    ("head", NoFail, |lines, random| vec![joined(&lines[..random.below(lines.len() as u64) as usize])]),
-    ("tail", NoFail, |lines, random| vec![joined(&lines[random.below(lines.len() as u64) as usize..])]),
-    ("grep", NoFail, |lines, random| {
-        let word = any_word(random);
-        matching(lines, |line| line.contains(word))
+    ("a file for each process but one", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
+    ("head", NoFail, |lines, rng| vec![joined(&lines[..rng.below(lines.len() as u64) as usize])]),
+    ("tail", NoFail, |lines, rng| vec![joined(&lines[rng.below(lines.len() as u64) as usize..])]),
+    ("grep", NoFail, |lines, rng| {
+        let word = random_keyword(rng);
+        filter_lines(lines, |line| line.contains(word))
     }),
-    ("grep -v", NoFail, |lines, random| {
-        let words = [(); 2].map(|()| any_word(random));
-        matching(lines, |line| !words.iter().any(|word| line.contains(&format!(" {word} "))))
+    ("grep -v", NoFail, |lines, rng| {
+        let words = [(); 2].map(|()| random_keyword(rng));
+        filter_lines(lines, |line| !words.iter().any(|word| line.contains(&format!(" {word} "))))
     }),
-    ("all START lines lost, shuffled", NoFail, |lines, random| {
-        matching(&shuffled(lines.to_vec(), random), |line| !line.contains(" START "))
+    ("all START lines lost, shuffled", NoFail, |lines, rng| {
+        filter_lines(&shuffled(lines.to_vec(), rng), |line| !line.contains(" START "))
     }),
-    ("cut somewhere, and broken somewhere", NoFail, |lines, random| {
+    ("cut somewhere, and broken somewhere", NoFail, |lines, rng| {
         let mut text = joined(lines);
         for _ in 0..10 {
-            let mut at = random.below(text.len() as u64) as usize;
-            while !text.is_char_boundary(at) {
-                at -= 1;
+            let mut offset = rng.below(text.len() as u64) as usize;
+            while !text.is_char_boundary(offset) {
+                offset -= 1;
             }
-            let end = if random.below(2) > 0 { at } else { at + text[at..].find('\n').unwrap_or(0) };
-            text.replace_range(at..end, "\n");
+            let end = if rng.below(2) > 0 { offset } else { offset + text[offset..].find('\n').unwrap_or(0) };
+            text.replace_range(offset..end, "\n");
         }
         vec![text]
     }),
@@ -135,40 +137,41 @@ fn joined(lines: &[&str]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-fn each(lines: &[&str], change: impl Fn(&str) -> String) -> Vec<String> {
+fn map_lines(lines: &[&str], change: impl Fn(&str) -> String) -> Vec<String> {
     vec![lines.iter().map(|line| change(line) + "\n").collect()]
 }
 
-fn matching(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Vec<String> {
+fn filter_lines(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Vec<String> {
     vec![joined(&lines.iter().copied().filter(|line| keep(line)).collect::<Vec<_>>())]
 }
 
 /// The line as its node printed it.
-fn own(line: &str) -> &str {
-    line.split_once("| ").map_or(line, |(_, own)| own)
+fn strip_prefix(line: &str) -> &str {
+    line.split_once("| ").map_or(line, |(_, rest)| rest)
 }
 
-fn node(line: &str) -> String {
-    own(line)[13..19].to_owned()
+fn node_name(line: &str) -> String {
+    strip_prefix(line)[13..19].to_owned()
 }
 
 /// As `sort -k` does it, by a column of the node's own line; 0: by the whole line.
-fn sorted(lines: &[&str], column: usize) -> Vec<String> {
+fn sort_lines(lines: &[&str], column: usize) -> Vec<String> {
     let mut lines = lines.to_vec();
     match column {
         0 => lines.sort(),
-        _ => lines.sort_by_key(|line| own(line).split_whitespace().skip(column - 1).collect::<Vec<_>>().join(" ")),
+        _ => lines
+            .sort_by_key(|line| strip_prefix(line).split_whitespace().skip(column - 1).collect::<Vec<_>>().join(" ")),
     }
     vec![joined(&lines)]
 }
 
-pub fn shuffled<T>(mut items: Vec<T>, random: &mut Random) -> Vec<T> {
-    (1..items.len()).for_each(|at| items.swap(at, random.below(at as u64 + 1) as usize));
+pub fn shuffled<T>(mut items: Vec<T>, rng: &mut Random) -> Vec<T> {
+    (1..items.len()).for_each(|i| items.swap(i, rng.below(i as u64 + 1) as usize));
     items
 }
 
 /// The lines apart, in the order of `key`.
-fn grouped(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
+fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
     let mut files: BTreeMap<String, String> = BTreeMap::new();
     for (number, line) in lines.iter().enumerate() {
         files.entry(key(number, line)).or_default().push_str(&format!("{line}\n"));
@@ -177,82 +180,83 @@ fn grouped(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
 }
 
 /// Each process of each node as a file of its own, in any order.
-fn processes(lines: &[&str], random: &mut Random) -> Vec<String> {
-    let starts = |number: usize, line: &str| {
-        lines[..=number].iter().filter(|start| start.contains(" START ") && node(start) == node(line)).count()
+fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
+    let start_count = |number: usize, line: &str| {
+        lines[..=number].iter().filter(|start| start.contains(" START ") && node_name(start) == node_name(line)).count()
     };
-    shuffled(grouped(lines, |number, line| format!("{} {}", node(line), starts(number, line))), random)
+    shuffled(group_into_files(lines, |number, line| format!("{} {}", node_name(line), start_count(number, line))), rng)
 }
 
 /// A copy from a terminal of that width, with the blanks at the end of a line or without them.
-fn wrapped(lines: &[&str], width: usize, blanks: bool) -> String {
+fn wrapped(lines: &[&str], width: usize, keep_trailing_spaces: bool) -> String {
     let mut text = String::new();
     for line in lines {
         for piece in line.chars().collect::<Vec<_>>().chunks(width) {
             let piece: String = piece.iter().collect();
-            text.push_str(if blanks { &piece } else { piece.trim_end() });
+            text.push_str(if keep_trailing_spaces { &piece } else { piece.trim_end() });
             text.push('\n');
         }
     }
     text
 }
 
-fn any_start(lines: &[&str], random: &mut Random) -> usize {
+fn random_start_line(lines: &[&str], rng: &mut Random) -> usize {
     let starts: Vec<usize> = (0..lines.len()).filter(|number| lines[*number].contains(" START ")).collect();
-    starts[random.below(starts.len() as u64) as usize]
+    starts[rng.below(starts.len() as u64) as usize]
 }
 
 /// Without some lines of one node in a row, as docker-compose 1.29 swallows them.
-fn swallowed(lines: &[&str], first: usize, mut count: usize) -> Vec<String> {
-    let of = node(lines[first]);
+fn drop_node_lines(lines: &[&str], first: usize, mut count: usize) -> Vec<String> {
+    let target_node = node_name(lines[first]);
     let mut number = 0;
-    matching(lines, |line| {
+    filter_lines(lines, |line| {
         number += 1;
-        let gone = count > 0 && number > first && node(line) == of;
-        count -= usize::from(gone);
-        !gone
+        let is_dropped = count > 0 && number > first && node_name(line) == target_node;
+        count -= usize::from(is_dropped);
+        !is_dropped
     })
 }
 
 /// The clock of one node is ahead from one of its starts on.
-fn ahead(lines: &[&str], hours: u64, random: &mut Random) -> Vec<String> {
-    let start = any_start(lines, random);
-    clocked(lines, hours, |number, line| number >= start && node(line) == node(lines[start]))
+fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<String> {
+    let start = random_start_line(lines, rng);
+    shift_clock(lines, hours, |number, line| number >= start && node_name(line) == node_name(lines[start]))
 }
 
 /// The clock is ahead at these lines. The node marks them with the time that it believes.
-fn clocked(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
-    let at = |(number, line): (usize, &&str)| {
-        let (hour, rest) = own(line).split_once(':').unwrap();
+fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
+    let shift_line = |(number, line): (usize, &&str)| {
+        let (hour, rest) = strip_prefix(line).split_once(':').unwrap();
         let hour = (hour.parse::<u64>().unwrap() + if is_ahead(number, line) { hours } else { 0 }) % 24;
         format!("{hour:02}:{rest}\n")
     };
-    vec![marked(&lines.iter().enumerate().map(at).collect::<String>())]
+    vec![marked(&lines.iter().enumerate().map(shift_line).collect::<String>())]
 }
 
 /// Judges the files as one call of `client verify` does, and gives the runs; or says what is wrong.
-pub fn judged(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
+pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
     let mut reader = LogReader::new();
     for (number, file) in files.iter().enumerate() {
-        reader.read(&format!("{number}.log"), file.as_bytes()).map_err(|why| format!("{why:?}"))?;
+        reader.read(&format!("{number}.log"), file.as_bytes()).map_err(|error| format!("{error:?}"))?;
     }
     let runs = reader.finish().split();
     for logs in &runs {
         let judgement = judge(logs);
-        let whole = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
-        let good = judgement.holds() && (expected == NoFail || (whole && judgement.unjudged().count() == 0));
-        let broken = judgement.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
-        let broken: Vec<_> = broken.collect();
-        if !good {
-            return Err(format!("{broken:#?}\n{:?}\n{}", logs.holes, files.join("\n--\n")));
+        let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
+        let is_expected =
+            judgement.holds() && (expected == NoFail || (is_complete && judgement.unjudged().count() == 0));
+        let not_holding = judgement.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
+        let not_holding: Vec<_> = not_holding.collect();
+        if !is_expected {
+            return Err(format!("{not_holding:#?}\n{:?}\n{}", logs.holes, files.join("\n--\n")));
         }
     }
     Ok(runs)
 }
 
 #[track_caller]
-fn is_as_expected(files: &[String], expected: Expected, what: &str) -> Vec<Logs> {
-    judged(files, expected).unwrap_or_else(|why| panic!("{what}: {why}"))
+fn assert_verifies(files: &[String], expected: Expected, label: &str) -> Vec<Logs> {
+    verify_files(files, expected).unwrap_or_else(|error| panic!("{label}: {error}"))
 }
 
 fn lines_of(run: &'static str) -> Vec<&'static str> {
@@ -261,24 +265,28 @@ fn lines_of(run: &'static str) -> Vec<&'static str> {
 
 /// Treats these runs, as one call of `client verify` gets them. They are told apart by their disks, whatever their
 /// times.
-fn treated(numbers: &[usize], (what, expected, treat): (&str, Expected, Treatment), random: &mut Random) {
-    let lines = numbers.iter().flat_map(|number| lines_of(RUNS[*number])).collect::<Vec<_>>();
-    let what = format!("runs {numbers:?}, {what}");
-    let runs = is_as_expected(&treat(&lines, random), expected, &what);
-    assert!(runs.len() == numbers.len() || expected == NoFail, "{what}: {} runs", runs.len());
+fn check_transformation(
+    run_indexes: &[usize],
+    (label, expected, transform): (&str, Expected, Transformation),
+    rng: &mut Random,
+) {
+    let lines = run_indexes.iter().flat_map(|number| lines_of(RUNS[*number])).collect::<Vec<_>>();
+    let label = format!("runs {run_indexes:?}, {label}");
+    let runs = assert_verifies(&transform(&lines, rng), expected, &label);
+    assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: {} runs", runs.len());
     let count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
-    assert!(count == lines.len() || expected == NoFail, "{what}: {count} lines of {}", lines.len());
+    assert!(count == lines.len() || expected == NoFail, "{label}: {count} lines of {}", lines.len());
 }
 
 /// Each treatment, and each run.
 #[test]
-fn an_honest_run_is_never_accused_however_its_lines_are_treated() {
-    let mut random = Random::from_seed(1);
-    for (number, treatment) in TREATMENTS.into_iter().enumerate() {
-        let (one, other) = (number % RUNS.len(), (number + 1) % RUNS.len());
-        treated(&[one], treatment, &mut random);
+fn transformed_logs_show_no_violation() {
+    let mut rng = Random::from_seed(1);
+    for (number, transformation) in TRANSFORMATIONS.into_iter().enumerate() {
+        let (run, next_run) = (number % RUNS.len(), (number + 1) % RUNS.len());
+        check_transformation(&[run], transformation, &mut rng);
         if number % 4 == 0 {
-            treated(&[one, other], treatment, &mut random);
+            check_transformation(&[run, next_run], transformation, &mut rng);
         }
     }
 }
@@ -286,27 +294,27 @@ fn an_honest_run_is_never_accused_however_its_lines_are_treated() {
 /// Each treatment of each run, and of two runs at once. `CASES` multiplies the seeds.
 #[test]
 #[ignore = "long"]
-fn an_honest_run_is_never_accused_however_often_its_lines_are_treated() {
+fn transformed_logs_show_no_violation_for_all_runs() {
     for seed in 2..2 + case_count(2) {
-        let mut random = Random::from_seed(seed);
+        let mut rng = Random::from_seed(seed);
         println!("seed {seed}");
-        for treatment in TREATMENTS {
-            (0..RUNS.len()).for_each(|run| treated(&[run], treatment, &mut random));
-            treated(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4], treatment, &mut random);
+        for transformation in TRANSFORMATIONS {
+            (0..RUNS.len()).for_each(|run| check_transformation(&[run], transformation, &mut rng));
+            check_transformation(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4], transformation, &mut rng);
         }
     }
 }
 
 /// What is missing is named by its number, and nothing else is.
 #[test]
-fn missing_lines_have_names() {
+fn missing_line_is_reported_by_number() {
     let lines = lines_of(RUNS[0]);
     for (number, line) in lines.iter().enumerate() {
         let (_, mark) = Mark::split(line).unwrap();
-        let next = lines[number + 1..].iter().find(|next| node(next) == node(line));
-        let goes_on = next.is_some_and(|next| !next.contains(" START "));
+        let next = lines[number + 1..].iter().find(|next| node_name(next) == node_name(line));
+        let has_later_line = next.is_some_and(|next| !next.contains(" START "));
         let text = joined(&[&lines[..number], &lines[number + 1..]].concat());
-        let runs = is_as_expected(&[text], NoFail, line);
+        let runs = assert_verifies(&[text], NoFail, line);
         let holes: Vec<(u64, u64)> = runs[0]
             .holes
             .iter()
@@ -315,44 +323,48 @@ fn missing_lines_have_names() {
                 hole => panic!("{line}: {hole:?}"),
             })
             .collect();
-        assert_eq!(holes, if goes_on { vec![(mark.number, mark.number)] } else { vec![] }, "{line}");
+        assert_eq!(holes, if has_later_line { vec![(mark.number, mark.number)] } else { vec![] }, "{line}");
     }
 }
 
 /// The log of a released version is judged as it stands: a whole run holds, and no other one is accused.
 #[test]
-fn a_log_of_a_released_version() {
+fn logs_without_marks_show_no_violation() {
     let lines = lines_of(RELEASED);
-    let runs = is_as_expected(&[RELEASED.to_owned()], Pass, "released");
+    let runs = assert_verifies(&[RELEASED.to_owned()], Pass, "released");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
     for run in RUNS {
-        let events = run.lines().filter_map(|line| Mark::strip(own(line)).parse().ok());
+        let events = run.lines().filter_map(|line| Mark::strip(strip_prefix(line)).parse().ok());
         let text: String = events.map(|event| released(&event)).collect();
         assert_eq!(text.lines().count(), lines_of(run).len());
-        is_as_expected(&[text], Pass, "as the released version would have printed it");
+        assert_verifies(&[text], Pass, "as the released version would have printed it");
     }
-    let mut random = Random::from_seed(3);
-    for (what, _, treat) in TREATMENTS.iter().filter(|(what, ..)| !what.contains("clock")) {
-        is_as_expected(&treat(&lines, &mut random), NoFail, &format!("released, {what}"));
+    let mut rng = Random::from_seed(3);
+    for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
+        assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("released, {label}"));
     }
 }
 
 #[test]
-fn encodings_and_prefixes() {
+fn reader_accepts_encodings_and_line_prefixes() {
     let run = RUNS[0];
-    let lines = lines_of(run).len();
-    let is_same = |text: &[u8], what: &str| {
+    let line_count = lines_of(run).len();
+    let assert_reads_all_lines = |text: &[u8], label: &str| {
         let mut reader = LogReader::new();
         reader.read("run.log", text).unwrap();
         let logs = reader.finish();
-        assert!(logs.lines.len() == lines && logs.holes.is_empty(), "{what}: {} of {lines}", logs.lines.len());
+        assert!(
+            logs.lines.len() == line_count && logs.holes.is_empty(),
+            "{label}: {} of {line_count}",
+            logs.lines.len()
+        );
     };
-    let little: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let big: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_be_bytes).collect();
-    is_same(&little, "UTF-16 little");
-    is_same(&big, "UTF-16 big");
-    is_same(&little[2..], "UTF-16 without BOM");
-    is_same(format!("\u{feff}{}", run.replace('\n', "\r\n")).as_bytes(), "BOM and CRLF");
+    let utf16_le: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16_be: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_be_bytes).collect();
+    assert_reads_all_lines(&utf16_le, "UTF-16 little");
+    assert_reads_all_lines(&utf16_be, "UTF-16 big");
+    assert_reads_all_lines(&utf16_le[2..], "UTF-16 without BOM");
+    assert_reads_all_lines(format!("\u{feff}{}", run.replace('\n', "\r\n")).as_bytes(), "BOM and CRLF");
     for prefix in [
         "    ",
         "12:",
@@ -368,12 +380,15 @@ fn encodings_and_prefixes() {
         "\x1b[36mnode_1  |\x1b[0m \x1b[2m",
     ] {
         for end in ["\n", "\x1b[0m\n"] {
-            let text: String = run.lines().map(|line| format!("{prefix}{}{end}", own(line))).collect();
-            is_same(text.as_bytes(), prefix);
+            let text: String = run.lines().map(|line| format!("{prefix}{}{end}", strip_prefix(line))).collect();
+            assert_reads_all_lines(text.as_bytes(), prefix);
         }
     }
     let json = |line: &str| {
         format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
     };
-    is_same(run.lines().map(|line| json(own(line))).collect::<String>().as_bytes(), "json-file");
+    assert_reads_all_lines(
+        run.lines().map(|line| json(strip_prefix(line))).collect::<String>().as_bytes(),
+        "json-file",
+    );
 }

@@ -7,11 +7,11 @@
 use std::ops::RangeInclusive;
 
 use super::bugs::Mutant;
-use super::checker::Checked;
+use super::checker::CheckResult;
 use super::disk::SimDisk;
 use super::profile::{Fault, Profile, pick};
-use super::run::{Outcome, Plan, play, try_seeds};
-use super::trace::Chronicle;
+use super::run::{Outcome, RunOptions, run_seeds, run_with_liveness_check};
+use super::trace::Trace;
 use super::world::World;
 use crate::disk::{LogEnd, committed};
 use crate::event::{Event, Fact};
@@ -25,25 +25,25 @@ pub struct Damage {
     disk: DiskId,
     /// The term of the node, the end of its log after the damage, and the last entry that it has lost.
     term: Term,
-    end: EntryId,
+    last_entry: EntryId,
     committed: EntryId,
     lost: RangeInclusive<Index>,
 }
 
 impl Damage {
     /// Is this ERROR line true: that of the node itself, or that of a leader which had its acknowledgement?
-    pub fn explains_error(&self, node: NodeId, text: &str) -> bool {
+    pub fn excuses_error(&self, node: NodeId, text: &str) -> bool {
         let is_own = node == self.node && text.starts_with(&format!("committed entry {} is missing", self.committed));
         is_own || self.lost.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
     /// `verify` rightly reports that the node starts with less than it had, and that a leader has counted a copy which
     /// the node no longer has.
-    pub fn explains(&self, Violation { property, event, .. }: &Violation) -> bool {
+    pub fn excuses(&self, Violation { property, event, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
             (Property::KeptOnDisk, Fact::Start { disk, last, .. }) => {
-                (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.end)
+                (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.last_entry)
             }
             (Property::CommitByMajority, Fact::Replicated { on, last, .. }) => {
                 *on == self.node && *term <= self.term && self.lost.contains(&last.index)
@@ -72,40 +72,43 @@ impl World {
     /// Stops a node, and flips a bit in its file `committed` or truncates it. Skips a node that has lost an entry,
     /// because the file is its only record of that.
     pub fn damage_committed(&mut self) {
-        let n = self.any_node();
-        let Some(end) = self.disks[n].committed.filter(|_| self.disks[n].missing_entry().is_none()) else { return };
+        let node_index = self.random_node();
+        let Some(end) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
+        else {
+            return;
+        };
         let mut bytes = committed::encode(end).into_bytes();
-        let at = self.random.below(bytes.len() as u64) as usize;
-        match self.random.one_in(4) {
-            true => bytes.truncate(at),
-            false => bytes[at] ^= 1 << self.random.below(8),
+        let offset = self.rng.below(bytes.len() as u64) as usize;
+        match self.rng.one_in(4) {
+            true => bytes.truncate(offset),
+            false => bytes[offset] ^= 1 << self.rng.below(8),
         }
-        self.crash(n, "its file `committed` is damaged");
-        self.disks[n].damaged_committed = Some(bytes);
+        self.crash(node_index, "its file `committed` is damaged");
+        self.disks[node_index].damaged_committed = Some(bytes);
     }
 
     /// Damages the last batch of a node, if it can be repaired. Often all other nodes stop, too: then the next election
     /// decides whether the entry stays.
-    pub fn damage_last_batch(&mut self) -> Checked {
+    pub fn damage_last_batch(&mut self) -> CheckResult {
         let all: Vec<usize> = (0..self.nodes.len()).collect();
-        if all.len() == 1 || !self.agree(&all) {
+        if all.len() == 1 || !self.is_safe_to_lose_disk(&all) {
             return Ok(());
         }
-        let n = pick(&mut self.random, &all);
-        let Some((committed, damaged)) = self.disks[n].with_damaged_last_batch(&mut self.random)? else {
+        let node_index = pick(&mut self.rng, &all);
+        let Some((committed, damaged)) = self.disks[node_index].with_damaged_last_batch(&mut self.rng)? else {
             return Ok(());
         };
-        let (node, disk) = (self.nodes[n].id, &self.disks[n]);
+        let (node, disk) = (self.nodes[node_index].id, &self.disks[node_index]);
         let kept = disk.durable.entries.iter().take_while(|entry| damaged.durable.has(entry.id)).count() as Index;
         let lost = disk.durable.base.index + kept + 1..=committed.index;
-        let (term, end) = (damaged.durable.current_term, damaged.durable.last());
-        self.judge.damages.push(Damage { node, disk: disk.id, term, end, committed, lost });
+        let (term, last_entry) = (damaged.durable.current_term, damaged.durable.last());
+        self.checker.damages.push(Damage { node, disk: disk.id, term, last_entry, committed, lost });
 
-        self.crash(n, &format!("its last batch is damaged, with {committed}"));
-        self.disks[n] = damaged;
+        self.crash(node_index, &format!("its last batch is damaged, with {committed}"));
+        self.disks[node_index] = damaged;
         // As with TCP, the next process gets nothing that was sent to this one.
-        self.loses_messages_to(n);
-        if self.random.one_in(2) {
+        self.drop_messages_to(node_index);
+        if self.rng.one_in(2) {
             all.into_iter().for_each(|other| self.crash_if_up(other));
         }
         Ok(())
@@ -113,24 +116,28 @@ impl World {
 
     /// If one of these nodes waits for an entry, does another one have it? If not, they must not elect a leader.
     pub fn can_repair_each_other(&self, members: &[usize]) -> bool {
-        let disks = || members.iter().map(|n| &self.disks[*n]);
-        let has = |id: EntryId, disk: &SimDisk| disk.durable.has(id) || disk.durable.base.index > id.index;
-        disks().filter_map(SimDisk::missing_entry).all(|id| disks().any(|disk| has(id, disk)))
+        let disks = || members.iter().map(|node_index| &self.disks[*node_index]);
+        let has_entry = |id: EntryId, disk: &SimDisk| disk.durable.has(id) || disk.durable.base.index > id.index;
+        disks().filter_map(SimDisk::missing_entry).all(|id| disks().any(|disk| has_entry(id, disk)))
     }
 }
 
 /// One run: the faults that the seed draws, and a damaged batch about as often as all of them together.
-pub fn run(seed: u64, plan: Plan) -> Outcome {
-    let mut random = Random::from_seed(seed);
-    let mut profile = Profile::draw(&mut random);
+pub fn run(seed: u64, options: RunOptions) -> Outcome {
+    let mut rng = Random::from_seed(seed);
+    let mut profile = Profile::generate(&mut rng);
     let count = profile.faults.len() + 1;
     profile.faults.extend(vec![Fault::DamageLastBatch; count]);
     profile.faults.extend(vec![Fault::DamageCommitted; count.div_ceil(3)]);
-    profile.transient_error = pick(&mut random, &[0, 0, 100, 700]);
-    play(seed, plan, World::of(random, profile, plan.mutant, plan.sees_inside, Chronicle::new(plan.aloud)))
+    profile.transient_error_rate = pick(&mut rng, &[0, 0, 100, 700]);
+    run_with_liveness_check(
+        seed,
+        options,
+        World::with_profile(rng, profile, options.mutant, options.white_box, Trace::new(options.verbose)),
+    )
 }
 
 #[test]
 fn seeds() {
-    try_seeds("damage", run);
+    run_seeds("damage", run);
 }

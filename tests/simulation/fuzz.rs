@@ -17,8 +17,8 @@ use crate::types::{
     Persistent, Role, SnapshotMeta, Term, Token, WriteKind,
 };
 
-const TWO: NodeId = NodeId(2);
-const THREE: NodeId = NodeId(3);
+const NODE_2: NodeId = NodeId(2);
+const NODE_3: NodeId = NodeId(3);
 
 fn id(index: u64, term: Term) -> EntryId {
     EntryId::new(index, term)
@@ -29,24 +29,24 @@ fn hello(node: NodeId, disk: DiskId) -> Hello {
 }
 
 fn from_node_2(body: Body) -> Input {
-    Input::Message { from: hello(TWO, DiskId(2)), message: Message { term: 1, body } }
+    Input::Message { from: hello(NODE_2, DiskId(2)), message: Message { term: 1, body } }
 }
 
 /// A node, its disk as a start after a crash would read it, and the snapshot on it.
-struct Life {
+struct TestNode {
     raft: Raft,
     now: Duration,
     disk: Persistent,
     snapshot: Option<SnapshotMeta>,
     config: Config,
     /// The requests that have a result.
-    answered: BTreeSet<Token>,
+    result: BTreeSet<Token>,
     /// If set, it collects the reports of finished syncs, which a caller with a disk thread would deliver later.
-    late_syncs: Option<Vec<Input>>,
+    delayed_syncs: Option<Vec<Input>>,
 }
 
-impl Life {
-    fn new(pre_vote: bool) -> Life {
+impl TestNode {
+    fn new(pre_vote: bool) -> TestNode {
         let config = Config {
             id: NodeId(1),
             size: 3,
@@ -59,33 +59,33 @@ impl Life {
             rules: &Paper,
         };
         let raft = Raft::new(config.clone(), Persistent::default(), None, Duration::ZERO).0;
-        Life {
+        TestNode {
             raft,
             now: Duration::ZERO,
             disk: Persistent::default(),
             snapshot: None,
             config,
-            answered: BTreeSet::new(),
-            late_syncs: None,
+            result: BTreeSet::new(),
+            delayed_syncs: None,
         }
     }
 
-    fn leader(random: &mut Random) -> Life {
-        let mut life = Life::new(false);
-        life.act(random, vec![Input::ElectionTimeout]);
-        life.act(random, vec![from_node_2(Body::RequestVoteReply { granted: true })]);
-        assert_eq!(life.raft.role(), Role::Leader);
-        life
+    fn new_leader(rng: &mut Random) -> TestNode {
+        let mut node = TestNode::new(false);
+        node.step(rng, vec![Input::ElectionTimeout]);
+        node.step(rng, vec![from_node_2(Body::RequestVoteReply { granted: true })]);
+        assert_eq!(node.raft.role(), Role::Leader);
+        node
     }
 
     fn restart(&mut self) {
-        self.late_syncs = None;
+        self.delayed_syncs = None;
         self.raft = Raft::new(self.config.clone(), self.disk.clone(), self.snapshot, self.now).0;
         assert_eq!(self.raft.log().last(), self.disk.last());
     }
 
     /// Carries out all that the step wants. Returns what became of the refused requests.
-    fn act(&mut self, random: &mut Random, mut inputs: Vec<Input>) -> Vec<Refusal> {
+    fn step(&mut self, rng: &mut Random, mut inputs: Vec<Input>) -> Vec<Refusal> {
         let mut refusals = Vec::new();
         while !inputs.is_empty() {
             let (_, unsynced) = self.raft.step(self.now, std::mem::take(&mut inputs)).split_at_sync();
@@ -98,7 +98,7 @@ impl Life {
                 | Effect::Serve(token)
                 | Effect::Apply(Committed { token: Some(token), .. }) = effect
                 {
-                    assert!(self.answered.insert(token), "request {token} has a second result");
+                    assert!(self.result.insert(token), "request {token} has a second result");
                 }
                 match effect {
                     Effect::Install(meta) => {
@@ -111,10 +111,10 @@ impl Life {
                         let index = committed.entry.id.index;
                         assert!(applied.replace(index).is_none_or(|before| before + 1 == index), "{index}");
                     }
-                    Effect::StoreChunk(chunk) => inputs.push(stored(random, &chunk)),
+                    Effect::StoreChunk(chunk) => inputs.push(random_store_result(rng, &chunk)),
                     Effect::Refuse(_, refusal) => refusals.push(refusal),
                     Effect::Step(input @ Input::Persisted { .. }) => {
-                        self.late_syncs.as_mut().unwrap_or(&mut inputs).push(input)
+                        self.delayed_syncs.as_mut().unwrap_or(&mut inputs).push(input)
                     }
                     Effect::Step(input) => inputs.push(input),
                     _ => {}
@@ -124,193 +124,192 @@ impl Life {
         refusals
     }
 
-    fn finish_syncs(&mut self, random: &mut Random) {
-        let inputs = self.late_syncs.take().unwrap_or_default();
-        self.act(random, inputs);
+    fn finish_syncs(&mut self, rng: &mut Random) {
+        let inputs = self.delayed_syncs.take().unwrap_or_default();
+        self.step(rng, inputs);
     }
 
     /// Makes a snapshot of what is committed, if it has anything new.
-    fn compact(&mut self, random: &mut Random) {
-        self.finish_syncs(random);
+    fn compact(&mut self, rng: &mut Random) {
+        self.finish_syncs(rng);
         let (base, commit) = (self.raft.log().base().index, self.raft.commit_index());
         if commit == base {
             return;
         }
-        let index = base + 1 + random.below(commit - base);
+        let index = base + 1 + rng.below(commit - base);
         let last = self.raft.log().id(index).expect("it is committed");
         let meta = SnapshotMeta { last, sum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
         assert!(!self.raft.opening_records(index).is_empty());
         self.disk.compact(last, meta.sum);
         let older = self.snapshot.replace(meta);
-        self.act(random, vec![Input::SnapshotMade { meta }]);
+        self.step(rng, vec![Input::SnapshotMade { meta }]);
         // The report about an older one may come late.
-        self.act(random, older.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
+        self.step(rng, older.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
         assert_eq!((self.raft.log().base(), self.raft.snapshot()), (last, Some(meta)));
     }
 }
 
 /// A piece of a snapshot is stored, or the snapshot is whole, or broken.
-fn stored(random: &mut Random, chunk: &StoreChunk) -> Input {
+fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
     let (meta, through) = (chunk.meta, chunk.offset + chunk.data.len() as u64);
-    let disk = Disk { id: DiskId(30 + random.below(3)), since: id(1 + random.below(9), 1) };
-    match random.below(8) {
+    let disk = Disk { id: DiskId(30 + rng.below(3)), since: id(1 + rng.below(9), 1) };
+    match rng.below(8) {
         0 => Input::SnapshotBroken { meta, why: "so it is".to_owned() },
         _ if through < meta.bytes => Input::ChunkStored { meta, through },
         _ => {
-            let disks = [(NodeId(1 + random.below(3)), disk)].into();
+            let disks = [(NodeId(1 + rng.below(3)), disk)].into();
             let identity = Identity { cluster: Some(ClusterId(1)), disks };
-            Input::SnapshotStored { meta, identity, goes_on: !random.one_in(8) }
+            Input::SnapshotStored { meta, identity, goes_on: !rng.one_in(8) }
         }
     }
 }
 
-fn place(random: &mut Random, term: Term) -> EntryId {
-    match (random.below(12), term) {
+fn random_entry_id(rng: &mut Random, term: Term) -> EntryId {
+    match (rng.below(12), term) {
         (0, _) | (_, 0) => EntryId::ZERO,
         (11, _) => id(MAX_NUMBER, term),
-        (index, _) => id(index, 1 + random.below(term)),
+        (index, _) => id(index, 1 + rng.below(term)),
     }
 }
 
-fn some_number(random: &mut Random) -> u64 {
-    if random.one_in(20) { MAX_NUMBER } else { random.below(12) }
+fn random_number(rng: &mut Random) -> u64 {
+    if rng.one_in(20) { MAX_NUMBER } else { rng.below(12) }
 }
 
 fn proposal() -> Command {
     Command::Append { session: None, text: "x".into() }
 }
 
-fn some_entry(random: &mut Random, index: u64, term: Term) -> Entry {
-    let readmit = Command::Readmit { node: NodeId(1 + random.below(4)), disk: DiskId(30 + random.below(3)) };
-    match random.one_in(6) {
+fn random_entry(rng: &mut Random, index: u64, term: Term) -> Entry {
+    let readmit = Command::Readmit { node: NodeId(1 + rng.below(4)), disk: DiskId(30 + rng.below(3)) };
+    match rng.one_in(6) {
         true => Entry { id: id(index, term), command: readmit },
         false => Entry { id: id(index, term), command: proposal() },
     }
 }
 
-fn some_body(random: &mut Random, term: Term) -> Body {
-    let (prev, flag) = (place(random, term), random.one_in(2));
-    let last = if prev.index == 0 || random.one_in(2) { id(4, term.max(1)) } else { prev };
+fn random_body(rng: &mut Random, term: Term) -> Body {
+    let (prev, flag) = (random_entry_id(rng, term), rng.one_in(2));
+    let last = if prev.index == 0 || rng.one_in(2) { id(4, term.max(1)) } else { prev };
     let meta =
-        SnapshotMeta { last, sum: 7, bytes: if random.one_in(9) { MAX_NUMBER } else { 10 }, crc: last.index as u32 };
-    match random.below(14) {
+        SnapshotMeta { last, sum: 7, bytes: if rng.one_in(9) { MAX_NUMBER } else { 10 }, crc: last.index as u32 };
+    match rng.below(14) {
         0 => Body::PreVote { last: prev, voter: flag.then_some(DiskId(30)) },
         1 => Body::PreVoteReply { granted: flag },
         2 => Body::RequestVote { last: prev, voter: flag.then_some(DiskId(30)) },
         3 | 4 => Body::RequestVoteReply { granted: flag },
-        5 => Body::Matched { index: some_number(random), round: some_number(random) % 3 },
+        5 => Body::Matched { index: random_number(rng), round: random_number(rng) % 3 },
         6 => {
-            let index = some_number(random).max(1);
-            let conflict = match random.below(term + 1) {
+            let index = random_number(rng).max(1);
+            let conflict = match rng.below(term + 1) {
                 0 => Conflict::Lacks(index),
                 term => Conflict::Term(id(index, term)),
             };
-            Body::Rejected { prev, conflict, round: some_number(random) % 3 }
+            Body::Rejected { prev, conflict, round: random_number(rng) % 3 }
         }
-        7 => Body::InstallSnapshot {
-            meta,
-            offset: [0, 0, 5, MAX_NUMBER][random.below(4) as usize],
-            data: "01234".into(),
-        },
+        7 => Body::InstallSnapshot { meta, offset: [0, 0, 5, MAX_NUMBER][rng.below(4) as usize], data: "01234".into() },
         8 => Body::InstallSnapshot { meta, offset: 0, data: "0123456789".into() },
-        9 => Body::SnapshotTaken { last, crc: last.index as u32, through: some_number(random) },
+        9 => Body::SnapshotTaken { last, crc: last.index as u32, through: random_number(rng) },
         13 => Body::TermIsOver,
-        10 if random.one_in(4) => Body::Refused { disk: DiskId(random.below(3)) },
+        10 if rng.one_in(4) => Body::Refused { disk: DiskId(rng.below(3)) },
         _ => {
-            let most = if term == 0 || prev.index == MAX_NUMBER { 0 } else { random.below(5) };
-            let entries = (1..=most).map(|n| some_entry(random, prev.index + n, term)).collect();
-            let (commit, round) = (some_number(random), some_number(random));
-            let sum = random.one_in(8).then(|| random.below(3) as u32);
+            let entry_count = if term == 0 || prev.index == MAX_NUMBER { 0 } else { rng.below(5) };
+            let entries = (1..=entry_count).map(|n| random_entry(rng, prev.index + n, term)).collect();
+            let (commit, round) = (random_number(rng), random_number(rng));
+            let sum = rng.one_in(8).then(|| rng.below(3) as u32);
             Body::AppendEntries { prev, commit, heartbeat: flag, round, entries, sum }
         }
     }
 }
 
-fn some_input(random: &mut Random, life: &Life, token: u64) -> Input {
-    let newest = life.raft.current_term();
-    let from = if random.one_in(2) { TWO } else { THREE };
-    let disk = if random.one_in(8) { DiskId(30 + random.below(3)) } else { DiskId(from.0) };
+fn random_input(rng: &mut Random, node: &TestNode, token: u64) -> Input {
+    let current_term = node.raft.current_term();
+    let from = if rng.one_in(2) { NODE_2 } else { NODE_3 };
+    let disk = if rng.one_in(8) { DiskId(30 + rng.below(3)) } else { DiskId(from.0) };
     let mut hello = hello(from, disk);
-    if random.one_in(8) {
-        hello.cluster = (!random.one_in(3)).then_some(ClusterId(random.below(3)));
-        hello.disk.since = if hello.cluster.is_some() { id(random.below(9), 1) } else { EntryId::ZERO };
+    if rng.one_in(8) {
+        hello.cluster = (!rng.one_in(3)).then_some(ClusterId(rng.below(3)));
+        hello.disk.since = if hello.cluster.is_some() { id(rng.below(9), 1) } else { EntryId::ZERO };
     }
-    match random.below(20) {
-        0 if random.one_in(3) => Input::HungUp { peer: from },
+    match rng.below(20) {
+        0 if rng.one_in(3) => Input::HungUp { peer: from },
         0 => Input::Propose { token, command: proposal() },
         1 => Input::Read { token },
-        2 => Input::Readmit { token, node: NodeId(random.below(5)) },
+        2 => Input::Readmit { token, node: NodeId(rng.below(5)) },
         3 => Input::Hello { hello },
         4 => Input::Peer { peer: from, state: PeerState::Connected, why: String::new().into() },
         5 | 6 => Input::HeartbeatDue,
         7 => Input::ElectionTimeout,
         _ => {
-            let term = if random.one_in(20) { newest + 1 } else { newest };
-            Input::Message { from: hello, message: Message { term, body: some_body(random, term) } }
+            let term = if rng.one_in(20) { current_term + 1 } else { current_term };
+            Input::Message { from: hello, message: Message { term, body: random_body(rng, term) } }
         }
     }
 }
 
 #[test]
-fn whatever_a_peer_says_nothing_panics() {
-    let lives = case_count(325);
-    let (mut led, mut installed, mut made) = (0, 0, 0);
-    for seed in 0..lives {
-        let mut random = Random::from_seed(seed);
-        let mut life = Life::new(random.one_in(2));
+fn arbitrary_peer_messages_cause_no_panic() {
+    let runs = case_count(325);
+    let (mut steps_as_leader, mut snapshots_installed, mut snapshots_taken) = (0, 0, 0);
+    for seed in 0..runs {
+        let mut rng = Random::from_seed(seed);
+        let mut node = TestNode::new(rng.one_in(2));
         for token in 0..200 {
-            life.now += random.duration(Duration::ZERO, Duration::from_secs(1));
-            let base = life.raft.log().base();
-            match random.below(60) {
-                0 => life.restart(),
+            node.now += rng.duration(Duration::ZERO, Duration::from_secs(1));
+            let base = node.raft.log().base();
+            match rng.below(60) {
+                0 => node.restart(),
                 1 | 2 => {
-                    life.compact(&mut random);
-                    made += u64::from(life.raft.log().base() > base);
+                    node.compact(&mut rng);
+                    snapshots_taken += u64::from(node.raft.log().base() > base);
                     continue;
                 }
-                3..6 => _ = life.late_syncs.get_or_insert_default(),
-                6..18 => life.finish_syncs(&mut random),
+                3..6 => _ = node.delayed_syncs.get_or_insert_default(),
+                6..18 => node.finish_syncs(&mut rng),
                 _ => {}
             }
-            let inputs = (0..=random.below(3)).map(|n| some_input(&mut random, &life, 10 * token + n)).collect();
-            life.act(&mut random, inputs);
-            led += u64::from(life.raft.role() == Role::Leader);
-            installed += u64::from(life.raft.log().base() > base);
+            let inputs = (0..=rng.below(3)).map(|n| random_input(&mut rng, &node, 10 * token + n)).collect();
+            node.step(&mut rng, inputs);
+            steps_as_leader += u64::from(node.raft.role() == Role::Leader);
+            snapshots_installed += u64::from(node.raft.log().base() > base);
         }
     }
     // The runs have reached the important places.
-    let reached = led > 2 * lives && installed > lives && made > lives / 5;
-    assert!(reached, "{lives} lives: led {led}, installed {installed}, made {made}");
+    let has_coverage = steps_as_leader > 2 * runs && snapshots_installed > runs && snapshots_taken > runs / 5;
+    assert!(
+        has_coverage,
+        "{runs} lives: led {steps_as_leader}, installed {snapshots_installed}, made {snapshots_taken}"
+    );
 }
 
 /// What waits for a majority is limited by its memory, not by its text: a thousand empty strings take 48 KiB.
 #[test]
-fn a_leader_without_a_majority_refuses_more_than_it_can_hold() {
-    let mut random = Random::from_seed(0);
-    let mut life = Life::leader(&mut random);
+fn leader_without_majority_limits_uncommitted_memory() {
+    let mut rng = Random::from_seed(0);
+    let mut node = TestNode::new_leader(&mut rng);
     let write = KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], plain: false };
     let command = Command::Write { session: None, write: write.into() };
     let puts = (1..=2_000).map(|token| Input::Propose { token, command: command.clone() }).collect();
-    let refusals = life.act(&mut random, puts);
-    assert!(refusals.len() > 600 && refusals.iter().all(|why| *why == Refusal::Busy), "{}", refusals.len());
+    let refusals = node.step(&mut rng, puts);
+    assert!(refusals.len() > 600 && refusals.iter().all(|refusal| *refusal == Refusal::Busy), "{}", refusals.len());
 }
 
 /// The raft loop blocks during a sync, but a user of the library may sync in another thread (thesis §10.2.1).
 #[test]
 fn leader_counts_its_own_copy_only_once_it_is_durable() {
-    let mut random = Random::from_seed(0);
-    let mut life = Life::leader(&mut random);
-    let durable = life.raft.log().last().index;
-    life.act(&mut random, vec![from_node_2(Body::Matched { index: durable, round: 0 })]);
-    life.late_syncs = Some(Vec::new());
+    let mut rng = Random::from_seed(0);
+    let mut node = TestNode::new_leader(&mut rng);
+    let durable = node.raft.log().last().index;
+    node.step(&mut rng, vec![from_node_2(Body::Matched { index: durable, round: 0 })]);
+    node.delayed_syncs = Some(Vec::new());
     for token in [1, 2] {
-        life.act(&mut random, vec![Input::Propose { token, command: proposal() }]);
+        node.step(&mut rng, vec![Input::Propose { token, command: proposal() }]);
     }
-    life.act(&mut random, vec![from_node_2(Body::Matched { index: durable + 2, round: 0 })]);
-    let mut commits = vec![life.raft.commit_index()];
-    for synced in life.late_syncs.take().unwrap() {
-        life.act(&mut random, vec![synced]);
-        commits.push(life.raft.commit_index());
+    node.step(&mut rng, vec![from_node_2(Body::Matched { index: durable + 2, round: 0 })]);
+    let mut commits = vec![node.raft.commit_index()];
+    for synced in node.delayed_syncs.take().unwrap() {
+        node.step(&mut rng, vec![synced]);
+        commits.push(node.raft.commit_index());
     }
     assert_eq!(commits, [durable, durable + 1, durable + 2]);
 }

@@ -17,7 +17,7 @@ pub type List = Vec<Arc<str>>;
 
 /// An operation's request, and a read's answer. (All answers to a write say the same.)
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum Action {
     Put(List),
     Append(List),
     /// `None`: there is no such key.
@@ -28,15 +28,15 @@ pub enum Done {
 /// after its call, or never.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    pub called: u64,
-    pub returned: Option<u64>,
-    pub done: Done,
+    pub invoked_at: u64,
+    pub returned_at: Option<u64>,
+    pub action: Action,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
-    Not,
+    NotLinearizable,
     /// Too many orders to try.
     Undecided,
 }
@@ -47,47 +47,47 @@ pub fn check(history: &[Operation]) -> Verdict {
         return Verdict::Undecided;
     }
     let mut order: Vec<usize> = (0..history.len()).collect();
-    order.sort_by_key(|at| likely(history, &history[*at]));
-    let writers = history.iter().map(|one| writers_of(history, one)).collect();
-    let mut search = Search { history, order, writers, tried: HashSet::new() };
-    match search.explains(0, Held::Missing) {
+    order.sort_by_key(|i| estimate_position(history, &history[*i]));
+    let writers = history.iter().map(|operation| writers_of(history, operation)).collect();
+    let mut search = Search { history, order, writers, visited: HashSet::new() };
+    match search.can_linearize(0, Value::Missing) {
         true => Verdict::Linearizable,
-        false if search.tried.len() > MAX_ATTEMPTS => Verdict::Undecided,
-        false => Verdict::Not,
+        false if search.visited.len() > MAX_ATTEMPTS => Verdict::Undecided,
+        false => Verdict::NotLinearizable,
     }
 }
 
 /// When the operation probably took effect: where a read shows it, or else before its answer. A good guess saves
 /// attempts; a wrong one only costs some.
-fn likely(history: &[Operation], one: &Operation) -> (u64, usize) {
-    let (Done::Put(values) | Done::Append(values)) = &one.done else { return (one.called, 0) };
-    let seen = history.iter().filter_map(|other| match &other.done {
-        Done::Read(Some(list)) => {
-            let at = list.iter().position(|text| values.first() == Some(text))?;
-            Some((other.returned.unwrap_or(u64::MAX), at))
+fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usize) {
+    let (Action::Put(values) | Action::Append(values)) = &operation.action else { return (operation.invoked_at, 0) };
+    let observations = history.iter().filter_map(|other| match &other.action {
+        Action::Read(Some(list)) => {
+            let i = list.iter().position(|text| values.first() == Some(text))?;
+            Some((other.returned_at.unwrap_or(u64::MAX), i))
         }
         _ => None,
     });
-    seen.min().unwrap_or((one.returned.unwrap_or(u64::MAX), 0))
+    observations.min().unwrap_or((operation.returned_at.unwrap_or(u64::MAX), 0))
 }
 
 /// The writes whose strings a read returned, as a set of bits.
 fn writers_of(history: &[Operation], read: &Operation) -> u64 {
-    let Done::Read(Some(list)) = &read.done else { return 0 };
-    let wrote = |one: &Operation| match &one.done {
-        Done::Put(values) | Done::Append(values) => values.iter().any(|text| list.contains(text)),
-        Done::Read(_) => false,
+    let Action::Read(Some(list)) = &read.action else { return 0 };
+    let is_writer = |operation: &Operation| match &operation.action {
+        Action::Put(values) | Action::Append(values) => values.iter().any(|text| list.contains(text)),
+        Action::Read(_) => false,
     };
-    history.iter().enumerate().filter(|(_, one)| wrote(one)).map(|(at, _)| 1 << at).sum()
+    history.iter().enumerate().filter(|(_, operation)| is_writer(operation)).map(|(i, _)| 1 << i).sum()
 }
 
 /// The value of the key.
 #[derive(Clone, PartialEq, Eq, Hash)]
-enum Held {
+enum Value {
     Missing,
     List(List),
     /// A list that no later read will see, nor any list that grows from it.
-    Unseen,
+    Unobserved,
 }
 
 struct Search<'a> {
@@ -97,66 +97,67 @@ struct Search<'a> {
     /// For each read, [`writers_of`] it.
     writers: Vec<u64>,
     /// The set of operations that are done, as bits, and the value after them.
-    tried: HashSet<(u64, Held)>,
+    visited: HashSet<(u64, Value)>,
 }
 
 impl Search<'_> {
-    /// Is there an explanation for the rest, if the operations in `placed` have left `held`?
-    fn explains(&mut self, mut placed: u64, held: Held) -> bool {
+    /// Is there an explanation for the rest, if the operations in `placed` have left `value`?
+    fn can_linearize(&mut self, mut placed: u64, value: Value) -> bool {
         // A read that fits here can be placed here: it changes nothing, and makes room for others.
-        while let Some(at) = self.next(placed).find(|at| self.fits(*at, &held)) {
-            placed |= 1 << at;
+        while let Some(i) = self.candidates(placed).find(|i| self.is_matching_read(*i, &value)) {
+            placed |= 1 << i;
         }
-        let Some(held) = self.in_view_of_reads(placed, held) else { return false };
-        let waits = |(at, one): (usize, &Operation)| one.returned.is_some() && placed & (1 << at) == 0;
-        if !self.history.iter().enumerate().any(waits) {
+        let Some(value) = self.prune(placed, value) else { return false };
+        let must_be_placed =
+            |(i, operation): (usize, &Operation)| operation.returned_at.is_some() && placed & (1 << i) == 0;
+        if !self.history.iter().enumerate().any(must_be_placed) {
             return true;
         }
-        if self.tried.len() > MAX_ATTEMPTS || !self.tried.insert((placed, held.clone())) {
+        if self.visited.len() > MAX_ATTEMPTS || !self.visited.insert((placed, value.clone())) {
             return false;
         }
-        let candidates: Vec<usize> = self.next(placed).collect();
-        candidates.into_iter().any(|at| {
-            let held = match (&self.history[at].done, &held) {
-                (Done::Read(_), _) => return false,
-                (Done::Append(_), Held::Unseen) => Held::Unseen,
-                (Done::Append(values), Held::List(list)) => Held::List([&list[..], values].concat()),
-                (Done::Put(values) | Done::Append(values), _) => Held::List(values.clone()),
+        let candidates: Vec<usize> = self.candidates(placed).collect();
+        candidates.into_iter().any(|i| {
+            let value = match (&self.history[i].action, &value) {
+                (Action::Read(_), _) => return false,
+                (Action::Append(_), Value::Unobserved) => Value::Unobserved,
+                (Action::Append(values), Value::List(list)) => Value::List([&list[..], values].concat()),
+                (Action::Put(values) | Action::Append(values), _) => Value::List(values.clone()),
             };
-            self.explains(placed | 1 << at, held)
+            self.can_linearize(placed | 1 << i, value)
         })
     }
 
-    fn fits(&self, at: usize, held: &Held) -> bool {
-        match (&self.history[at].done, held) {
-            (Done::Read(None), Held::Missing) => true,
-            (Done::Read(Some(read)), Held::List(list)) => read == list,
+    fn is_matching_read(&self, i: usize, value: &Value) -> bool {
+        match (&self.history[i].action, value) {
+            (Action::Read(None), Value::Missing) => true,
+            (Action::Read(Some(read)), Value::List(list)) => read == list,
             _ => false,
         }
     }
 
     /// The value for the reads that still have to come: `None` if one of them can no longer fit. A read with a string
     /// that is already there must have grown from this list, because no string is written twice.
-    fn in_view_of_reads(&self, placed: u64, held: Held) -> Option<Held> {
-        let mut seen = false;
-        for (at, one) in self.history.iter().enumerate().filter(|(at, _)| placed & (1 << at) == 0) {
-            match (&one.done, &held) {
-                (Done::Read(None), Held::Missing) => seen = true,
-                (Done::Read(None), _) => return None,
-                (Done::Read(Some(read)), Held::List(list)) if read.starts_with(list) => seen = true,
-                (Done::Read(Some(_)), _) if self.writers[at] & placed != 0 => return None,
+    fn prune(&self, placed: u64, value: Value) -> Option<Value> {
+        let mut is_observed = false;
+        for (i, operation) in self.history.iter().enumerate().filter(|(i, _)| placed & (1 << i) == 0) {
+            match (&operation.action, &value) {
+                (Action::Read(None), Value::Missing) => is_observed = true,
+                (Action::Read(None), _) => return None,
+                (Action::Read(Some(read)), Value::List(list)) if read.starts_with(list) => is_observed = true,
+                (Action::Read(Some(_)), _) if self.writers[i] & placed != 0 => return None,
                 _ => {}
             }
         }
-        Some(if seen || held == Held::Missing { held } else { Held::Unseen })
+        Some(if is_observed || value == Value::Missing { value } else { Value::Unobserved })
     }
 
     /// The operations that may come next: those that were called before any waiting one was answered.
-    fn next(&self, placed: u64) -> impl Iterator<Item = usize> {
-        let waits = move |at: &usize| placed & (1 << at) == 0;
+    fn candidates(&self, placed: u64) -> impl Iterator<Item = usize> {
+        let is_unplaced = move |i: &usize| placed & (1 << i) == 0;
         let all = self.order.iter().copied();
-        let first_return = all.clone().filter(waits).filter_map(|at| self.history[at].returned).min();
-        all.filter(waits).filter(move |at| first_return.is_none_or(|first| self.history[*at].called < first))
+        let first_return = all.clone().filter(is_unplaced).filter_map(|i| self.history[i].returned_at).min();
+        all.filter(is_unplaced).filter(move |i| first_return.is_none_or(|first| self.history[*i].invoked_at < first))
     }
 }
 
@@ -169,23 +170,23 @@ mod tests {
     }
 
     /// One operation in a line: `put`, `append` or `read` with its strings, from its call to its return.
-    fn history(lines: &[(u64, u64, &str)]) -> Verdict {
-        let operation = |(called, returned, text): &(u64, u64, &str)| {
+    fn check_lines(lines: &[(u64, u64, &str)]) -> Verdict {
+        let operation = |(invoked_at, returned_at, text): &(u64, u64, &str)| {
             let (kind, words) = text.split_once(' ').unwrap_or((text, ""));
-            let done = match kind {
-                "put" => Done::Put(list(words)),
-                "append" => Done::Append(list(words)),
-                "missing" => Done::Read(None),
-                _ => Done::Read(Some(list(words))),
+            let action = match kind {
+                "put" => Action::Put(list(words)),
+                "append" => Action::Append(list(words)),
+                "missing" => Action::Read(None),
+                _ => Action::Read(Some(list(words))),
             };
-            Operation { called: *called, returned: (*returned > 0).then_some(*returned), done }
+            Operation { invoked_at: *invoked_at, returned_at: (*returned_at > 0).then_some(*returned_at), action }
         };
         check(&lines.iter().map(operation).collect::<Vec<_>>())
     }
 
     #[test]
-    fn right_histories_are_explained() {
-        let right: &[&[(u64, u64, &str)]] = &[
+    fn accepts_linearizable_histories() {
+        let histories: &[&[(u64, u64, &str)]] = &[
             &[],
             &[(1, 2, "missing"), (3, 4, "put a"), (5, 6, "read a")],
             &[(1, 2, "append a"), (3, 4, "append b"), (5, 6, "read a b")],
@@ -200,14 +201,14 @@ mod tests {
             // An empty list is a list.
             &[(1, 2, "put a"), (3, 4, "put"), (5, 6, "read"), (7, 8, "append b"), (9, 10, "read b")],
         ];
-        for lines in right {
-            assert_eq!(history(lines), Verdict::Linearizable, "{lines:?}");
+        for lines in histories {
+            assert_eq!(check_lines(lines), Verdict::Linearizable, "{lines:?}");
         }
     }
 
     #[test]
-    fn wrong_histories_are_caught() {
-        let wrong: &[&[(u64, u64, &str)]] = &[
+    fn rejects_non_linearizable_histories() {
+        let histories: &[&[(u64, u64, &str)]] = &[
             // Stale: a read misses an acknowledged write.
             &[(1, 2, "put a"), (3, 4, "missing")],
             &[(1, 2, "put a"), (3, 4, "put b"), (5, 6, "read a")],
@@ -227,24 +228,24 @@ mod tests {
             // An empty list is not a missing one.
             &[(1, 2, "put"), (3, 4, "missing")],
         ];
-        for lines in wrong {
-            assert_eq!(history(lines), Verdict::Not, "{lines:?}");
+        for lines in histories {
+            assert_eq!(check_lines(lines), Verdict::NotLinearizable, "{lines:?}");
         }
     }
 
     #[test]
-    fn many_at_once_are_decided() {
-        let words: Vec<String> = (0..14).map(|n| format!("append {n}")).collect();
-        let mut lines: Vec<(u64, u64, &str)> = words.iter().map(|text| (1, 50, text.as_str())).collect();
+    fn decides_many_concurrent_appends() {
+        let appends: Vec<String> = (0..14).map(|n| format!("append {n}")).collect();
+        let mut lines: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
         lines.push((60, 61, "read 13 12 11 10 9 8 7 6 5 4 3 2 1 0"));
-        assert_eq!(history(&lines), Verdict::Linearizable);
+        assert_eq!(check_lines(&lines), Verdict::Linearizable);
         lines.push((62, 63, "read 0"));
-        assert_eq!(history(&lines), Verdict::Not);
-        let mut hidden: Vec<(u64, u64, &str)> = words.iter().map(|text| (1, 50, text.as_str())).collect();
-        hidden.push((1, 50, "put x"));
-        hidden.push((60, 61, "read x"));
-        assert_eq!(history(&hidden), Verdict::Linearizable);
-        hidden.push((62, 63, "read x 7"));
-        assert_eq!(history(&hidden), Verdict::Not);
+        assert_eq!(check_lines(&lines), Verdict::NotLinearizable);
+        let mut lines: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
+        lines.push((1, 50, "put x"));
+        lines.push((60, 61, "read x"));
+        assert_eq!(check_lines(&lines), Verdict::Linearizable);
+        lines.push((62, 63, "read x 7"));
+        assert_eq!(check_lines(&lines), Verdict::NotLinearizable);
     }
 }

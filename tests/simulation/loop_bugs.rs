@@ -14,13 +14,13 @@ use crate::types::{Record, Role};
 pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
     let Replica { raft, io, store, .. } = &mut process.replica;
     let inputs = io.inbox.iter().filter_map(|item| if let Incoming::Input(input) = item { Some(input) } else { None });
-    let plant_in_state = raft.plant(bug, inputs.collect());
+    let corrupt_state = raft.inject_bug(bug, inputs.collect());
     let old_store = (bug == Mutant::InstallNotLoaded).then(|| store.clone());
 
     let result = process.run_once();
 
     let Replica { raft, io, store, .. } = &mut process.replica;
-    plant_in_state(raft);
+    corrupt_state(raft);
     let mut operations = Vec::from(std::mem::take(&mut io.operations));
     for step in operations.split_mut(|operation| matches!(operation, Operation::EndOfStep)) {
         reorder_or_skip(bug, step, raft.role());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
-use super::trace::Chronicle;
+use super::trace::Trace;
 use super::world::World;
 use crate::event::Fact;
 use crate::node::inbox::Incoming;
@@ -15,41 +15,48 @@ use crate::text::random::Random;
 const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 
 /// Returns an idle cluster of three nodes, and its leader.
-fn cluster(seed: u64) -> (World, usize) {
-    let mut random = Random::from_seed(seed);
-    let drawn = Profile::like_tcp(Profile::draw(&mut random), &mut random);
-    let profile =
-        Profile { size: 3, pre_vote: true, lab_timers: false, delay: (5, 50), sync: (5, 5), faults: vec![], ..drawn };
-    let mut world = World::of(random, profile, None, true, Chronicle::whole());
-    world.clients.stopped = true;
-    world.add_caller();
+fn idle_cluster(seed: u64) -> (World, usize) {
+    let mut rng = Random::from_seed(seed);
+    let base = Profile::tcp_like(Profile::generate(&mut rng), &mut rng);
+    let profile = Profile {
+        size: 3,
+        pre_vote: true,
+        lab_timers: false,
+        delay: (5, 50),
+        sync_time: (5, 5),
+        faults: vec![],
+        ..base
+    };
+    let mut world = World::with_profile(rng, profile, None, true, Trace::unbounded());
+    world.workload.stopped = true;
+    world.add_real_client();
     run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
     let leader = world.leader().expect("a leader is elected");
     (world, leader)
 }
 
-fn run_for(world: &mut World, time: Micros) {
-    let end = world.now + time;
+fn run_for(world: &mut World, duration: Micros) {
+    let end = world.now + duration;
     // An event at the end keeps the time from jumping past it.
-    world.wake_caller(0, time);
+    world.schedule_client_wakeup(0, duration);
     while world.now < end {
         world.step().unwrap();
     }
 }
 
 /// Sends an append to the node, and then runs the cluster for this long.
-fn append(world: &mut World, node: usize, time: Micros) {
-    world.stranger_asks(node, Change::Append(format!("at {}", world.now).into()).request(None));
-    run_for(world, time);
+fn append(world: &mut World, node: usize, duration: Micros) {
+    world.inject_request(node, Change::Append(format!("at {}", world.now).into()).request(None));
+    run_for(world, duration);
 }
 
 #[test]
 fn leader_keeps_its_term_while_replies_wait_for_a_slow_sync() {
     for seed in 0..4 {
-        let (mut world, leader) = cluster(seed);
-        world.profile.sync = SLOW_SYNC;
+        let (mut world, leader) = idle_cluster(seed);
+        world.profile.sync_time = SLOW_SYNC;
         for _ in 0..200 {
-            let pause = between(&mut world.random, (MS, 60 * MS));
+            let pause = between(&mut world.rng, (MS, 60 * MS));
             append(&mut world, leader, pause);
             assert_eq!(world.leader(), Some(leader), "seed {seed}, at {} µs", world.now);
         }
@@ -58,8 +65,8 @@ fn leader_keeps_its_term_while_replies_wait_for_a_slow_sync() {
 
 #[test]
 fn busy_leader_steps_down_if_it_receives_nothing() {
-    let (mut world, leader) = cluster(0);
-    world.profile.sync = SLOW_SYNC;
+    let (mut world, leader) = idle_cluster(0);
+    world.profile.sync_time = SLOW_SYNC;
     // The followers still receive its messages, so they start no election.
     world.nodes.iter().for_each(|node| world.network.cut(node.id, world.nodes[leader].id));
     let deadline = world.now + ELECTION_TIMEOUT.0 + SLOW_SYNC.1;
@@ -74,14 +81,14 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
     let delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
     // Returns the number of entries in each step, for appends that arrive while no entry can be committed.
     let batch_sizes = |extra_clients| {
-        let (mut world, leader) = cluster(0);
+        let (mut world, leader) = idle_cluster(0);
         world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
         append(&mut world, leader, 10 * delay);
-        world.network.keep_only(|_, _| false);
-        world.chronicle = Chronicle::whole();
+        world.network.keep_links(|_, _| false);
+        world.trace = Trace::unbounded();
         (0..7).for_each(|_| append(&mut world, leader, delay * 3 / 10));
         run_for(&mut world, delay);
-        let lines = world.chronicle.events().filter_map(|event| match &event.fact {
+        let lines = world.trace.events().filter_map(|event| match &event.fact {
             Fact::Append { span, .. } => Some((event.at, span.count())),
             _ => None,
         });
@@ -94,15 +101,15 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
 
 #[test]
 fn busy_follower_redirects_an_append_within_two_syncs() {
-    let (mut world, leader) = cluster(0);
+    let (mut world, leader) = idle_cluster(0);
     let follower = (leader + 1) % 3;
     world.nodes[follower].slow_disk_until = Micros::MAX;
     append(&mut world, leader, MS);
-    world.chronicle = Chronicle::whole();
+    world.trace = Trace::unbounded();
     append(&mut world, follower, MS);
     (0..100).for_each(|_| append(&mut world, leader, 10 * MS));
 
-    let lines: Vec<_> = world.chronicle.events().filter(|event| event.node == world.nodes[follower].id).collect();
+    let lines: Vec<_> = world.trace.events().filter(|event| event.node == world.nodes[follower].id).collect();
     let redirect = lines.iter().position(|event| event.to_string().contains("redirected")).expect("a redirect");
     let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, Fact::Append { .. }));
     // The lines of one step, and so of one sync, have the same time.
@@ -111,20 +118,23 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
 
 #[test]
 fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
-    let (mut world, leader) = cluster(0);
+    let (mut world, leader) = idle_cluster(0);
     let snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
-    (world.profile.snapshot_time, world.profile.seals_at_any_time) = ((0, 0), true);
+    (world.profile.snapshot_time, world.profile.eager_snapshots) = ((0, 0), true);
     append(&mut world, leader, 50 * MS);
-    world.profile.seals_at_any_time = false;
+    world.profile.eager_snapshots = false;
     let (number, meta) = snapshot(&world).expect("a snapshot");
 
     // Each verification fails, and no snapshot fits. The log does not grow.
-    world.profile.broken_snapshot = 1000;
+    world.profile.snapshot_failure_rate = 1000;
     world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
-    assert!(world.disks[leader].last_number() <= number + 4, "each attempt adds a log file, so they must back off");
+    assert!(
+        world.disks[leader].last_file_number() <= number + 4,
+        "each attempt adds a log file, so they must back off"
+    );
     assert_eq!(snapshot(&world), Some((number, meta)));
-    world.profile.broken_snapshot = 0;
+    world.profile.snapshot_failure_rate = 0;
     run_for(&mut world, 1000 * MS);
     assert!(snapshot(&world).is_some_and(|(new_number, _)| new_number > number), "no new snapshot");
 }

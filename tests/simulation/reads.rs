@@ -16,7 +16,7 @@
 //! it as its prefix, and 1 to 4 are real time.
 //!
 //! All limits on a prefix, except the end of its interval, are lower limits, or concern later writes. So give each read
-//! the shortest prefix that its call allows. That is one number, [`Reads::floor`]: the highest entry that any client
+//! the shortest prefix that its call allows. That is one number, [`Reads::min_index`]: the highest entry that any client
 //! had heard of by then. If that fails any other choice fails too.
 //!
 //! `history` judges each key once more, alone, and knows nothing of all this.
@@ -28,34 +28,34 @@ use crate::text::random::Random;
 use crate::types::{Command, Entry, EntryId, Index, KeyWrite, LOG_KEY, WriteKind};
 use crate::wire::client::{Answer, Request};
 
-use super::checker::{Checked, Failure, Judge, fail};
-use super::history::{self, Done, List, Operation, Verdict};
+use super::checker::{CheckResult, Checker, Failure, fail};
+use super::history::{self, Action, List, Operation, Verdict};
 
 /// Keys that are in use at the same time.
 const KEYS: u64 = 3;
 /// The most operations on a key before another one replaces it: histories must stay short.
-const OPERATIONS_A_KEY: u64 = 16;
+const OPERATIONS_PER_KEY: u64 = 16;
 
 /// A read that was sent.
 #[derive(Clone, Debug)]
-pub struct Reading {
+pub struct PendingRead {
     pub key: Arc<str>,
     /// For the lab's log: read from this index on.
     pub from: Index,
-    floor: Index,
-    called: u64,
+    min_index: Index,
+    invoked_at: u64,
 }
 
 /// The content of a node's store.
 #[derive(Clone, Debug)]
-pub enum Answered {
+pub enum ReadResult {
     /// The list, and the entry that last changed it; `None` if there is no such key.
     List(Option<(EntryId, List)>),
-    /// The lab's log from [`Reading::from`] on.
+    /// The lab's log from [`PendingRead::from`] on.
     Log(Vec<(EntryId, Arc<str>)>),
 }
 
-impl Reading {
+impl PendingRead {
     pub fn request(&self) -> Request {
         match &*self.key == LOG_KEY {
             true => Request::Log { from: self.from, local: false },
@@ -64,19 +64,19 @@ impl Reading {
     }
 }
 
-impl Answered {
+impl ReadResult {
     /// Reads the lines of a page. Simulated lists are short, so one page has all.
-    pub fn of(lines: &[Answer]) -> Result<Answered, Failure> {
+    pub fn parse(lines: &[Answer]) -> Result<ReadResult, Failure> {
         let (mut entries, mut values) = (Vec::new(), List::new());
         for line in lines {
             match line {
                 Answer::Entry { id, text } => entries.push((*id, text.clone())),
                 Answer::Value(text) => values.push(text.clone()),
-                Answer::End { next, commit } if next > commit => return Ok(Answered::Log(entries)),
+                Answer::End { next, commit } if next > commit => return Ok(ReadResult::Log(entries)),
                 Answer::EndOfValues { next, total, changed, .. } if next > total => {
-                    return Ok(Answered::List(Some((*changed, values))));
+                    return Ok(ReadResult::List(Some((*changed, values))));
                 }
-                Answer::NoKey { .. } => return Ok(Answered::List(None)),
+                Answer::NoKey { .. } => return Ok(ReadResult::List(None)),
                 _ => break,
             }
         }
@@ -87,16 +87,16 @@ impl Answered {
 #[derive(Default)]
 pub struct Reads {
     /// The highest entry that any client has heard of, or that a read must have seen.
-    pub floor: Index,
+    pub min_index: Index,
     /// The highest entry of the lab's log that any client has heard of.
-    log_floor: Index,
+    min_log_index: Index,
     /// Counts calls and returns.
     clock: u64,
     histories: BTreeMap<Arc<str>, Vec<Operation>>,
     /// Every change, with its place in a history; `None` if it belongs to the lab's log.
-    changes: HashMap<u64, Option<(Arc<str>, usize)>>,
+    writes: HashMap<u64, Option<(Arc<str>, usize)>>,
     /// How many operations each key, and the earlier keys in its place, have had.
-    used: [u64; KEYS as usize],
+    operation_counts: [u64; KEYS as usize],
 }
 
 impl Reads {
@@ -106,79 +106,79 @@ impl Reads {
     }
 
     /// The key of the next operation.
-    pub fn key(&mut self, random: &mut Random) -> Arc<str> {
-        let n = random.below(KEYS);
-        let used = &mut self.used[n as usize];
-        *used += 1;
-        format!("key {}", *used / OPERATIONS_A_KEY * KEYS + n).into()
+    pub fn next_key(&mut self, rng: &mut Random) -> Arc<str> {
+        let slot = rng.below(KEYS);
+        let count = &mut self.operation_counts[slot as usize];
+        *count += 1;
+        format!("key {}", *count / OPERATIONS_PER_KEY * KEYS + slot).into()
     }
 
     /// A change is called.
-    pub fn calls(&mut self, number: u64, command: &Command) {
-        let called = self.tick();
-        let Some(write) = write_of(command) else {
-            self.changes.insert(number, None);
+    pub fn begin_write(&mut self, number: u64, command: &Command) {
+        let invoked_at = self.tick();
+        let Some(write) = as_key_write(command) else {
+            self.writes.insert(number, None);
             return;
         };
-        let done = match write.kind {
-            WriteKind::Put => Done::Put(write.values.clone()),
-            WriteKind::Append => Done::Append(write.values.clone()),
+        let action = match write.kind {
+            WriteKind::Put => Action::Put(write.values.clone()),
+            WriteKind::Append => Action::Append(write.values.clone()),
         };
         let history = self.histories.entry(write.key.clone()).or_default();
-        self.changes.insert(number, Some((write.key.clone(), history.len())));
-        history.push(Operation { called, returned: None, done });
+        self.writes.insert(number, Some((write.key.clone(), history.len())));
+        history.push(Operation { invoked_at, returned_at: None, action });
     }
 
     /// A change is answered with "ok".
-    pub fn acknowledged(&mut self, number: u64, id: EntryId) {
+    pub fn complete_write(&mut self, number: u64, id: EntryId) {
         let now = self.tick();
-        self.floor = self.floor.max(id.index);
-        match self.changes.get(&number) {
-            Some(Some((key, at))) => {
-                let operation = self.histories.get_mut(key).and_then(|history| history.get_mut(*at));
-                operation.into_iter().for_each(|one| one.returned = one.returned.or(Some(now)));
+        self.min_index = self.min_index.max(id.index);
+        match self.writes.get(&number) {
+            Some(Some((key, position))) => {
+                let operation = self.histories.get_mut(key).and_then(|history| history.get_mut(*position));
+                operation.into_iter().for_each(|operation| operation.returned_at = operation.returned_at.or(Some(now)));
             }
-            _ => self.log_floor = self.log_floor.max(id.index),
+            _ => self.min_log_index = self.min_log_index.max(id.index),
         }
     }
 
     /// A read is called.
-    pub fn begins(&mut self, random: &mut Random) -> Reading {
-        let key = if random.below(3) == 0 { LOG_KEY.into() } else { self.key(random) };
-        Reading { key, from: self.log_floor, floor: self.floor, called: self.tick() }
+    pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
+        let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.next_key(rng) };
+        PendingRead { key, from: self.min_log_index, min_index: self.min_index, invoked_at: self.tick() }
     }
 
     /// A read is answered.
-    pub fn returns(&mut self, reading: Reading, answered: Answered, judge: &Judge) -> Checked {
-        let returned = self.tick();
-        let known = match &answered {
-            Answered::Log(strings) => {
-                if reading.from > 0 && strings.first().is_none_or(|(id, _)| id.index != reading.from) {
-                    let why = format!("a read of the log from {} on gives {strings:?}", reading.from);
-                    return fail("linearizable", why);
+    pub fn complete_read(&mut self, read: PendingRead, result: ReadResult, checker: &Checker) -> CheckResult {
+        let returned_at = self.tick();
+        let last_change = match &result {
+            ReadResult::Log(strings) => {
+                if read.from > 0 && strings.first().is_none_or(|(id, _)| id.index != read.from) {
+                    let details = format!("a read of the log from {} on gives {strings:?}", read.from);
+                    return fail("linearizable", details);
                 }
                 let last = strings.last().map_or(0, |(id, _)| id.index);
-                self.log_floor = self.log_floor.max(last);
+                self.min_log_index = self.min_log_index.max(last);
                 last
             }
-            Answered::List(list) => {
-                let done = Done::Read(list.as_ref().map(|(_, values)| values.clone()));
-                let history = self.histories.entry(reading.key.clone()).or_default();
-                history.push(Operation { called: reading.called, returned: Some(returned), done });
+            ReadResult::List(list) => {
+                let action = Action::Read(list.as_ref().map(|(_, values)| values.clone()));
+                let history = self.histories.entry(read.key.clone()).or_default();
+                history.push(Operation { invoked_at: read.invoked_at, returned_at: Some(returned_at), action });
                 list.as_ref().map_or(0, |(changed, _)| changed.index)
             }
         };
-        let prefix = judge.prefix_of(&reading.key, reading.from, reading.floor.max(known), &answered)?;
-        self.floor = self.floor.max(prefix);
+        let prefix = checker.check_read(&read.key, read.from, read.min_index.max(last_change), &result)?;
+        self.min_index = self.min_index.max(prefix);
         Ok(())
     }
 
     /// Judges each key's history once more, with a checker that knows only what clients know.
-    pub fn are_linearizable(&self) -> Checked {
+    pub fn check_histories(&self) -> CheckResult {
         for (key, history) in &self.histories {
             match history::check(history) {
                 Verdict::Linearizable => {}
-                Verdict::Not => {
+                Verdict::NotLinearizable => {
                     return fail(
                         "linearizable history",
                         format!("nothing explains what clients saw of {key:?}: {history:?}"),
@@ -194,7 +194,7 @@ impl Reads {
 }
 
 /// A change of a key other than the lab's log.
-fn write_of(command: &Command) -> Option<&KeyWrite> {
+fn as_key_write(command: &Command) -> Option<&KeyWrite> {
     match command {
         Command::Write { write, .. } if &*write.key != LOG_KEY => Some(write),
         _ => None,
@@ -209,8 +209,8 @@ pub struct Versions {
 
 impl Versions {
     /// A committed write took effect.
-    pub fn wrote(&mut self, entry: &Entry) {
-        let Some(write) = write_of(&entry.command) else { return };
+    pub fn record_write(&mut self, entry: &Entry) {
+        let Some(write) = as_key_write(&entry.command) else { return };
         let versions = self.keys.entry(write.key.clone()).or_default();
         let mut list = match (write.kind, versions.last()) {
             (WriteKind::Append, Some((_, list))) => list.clone(),
@@ -221,12 +221,12 @@ impl Versions {
     }
 
     /// Is that the state of the key after the prefix `through`?
-    pub fn is_state(&self, key: &str, through: Index, list: Option<&(EntryId, List)>) -> bool {
+    pub fn has_value_at(&self, key: &str, through: Index, list: Option<&(EntryId, List)>) -> bool {
         let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
-        let at = versions.partition_point(|(index, _)| *index <= through);
-        match (at.checked_sub(1).map(|at| &versions[at]), list) {
+        let position = versions.partition_point(|(index, _)| *index <= through);
+        match (position.checked_sub(1).map(|position| &versions[position]), list) {
             (None, None) => true,
-            (Some((index, held)), Some((changed, list))) => *index == changed.index && held == list,
+            (Some((index, values)), Some((changed, list))) => *index == changed.index && values == list,
             _ => false,
         }
     }

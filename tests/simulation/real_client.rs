@@ -19,26 +19,26 @@ use crate::types::{Command, Term};
 use crate::wire::client::{Answer, NodeStatus, Request};
 
 use super::bugs::Mutant;
-use super::checker::{Checked, fail};
+use super::checker::{CheckResult, fail};
 use super::long_lived::Program;
-use super::profile::{MS, Micros, between, chance, in_lab, in_world};
-use super::reads::{Answered, Reading};
+use super::profile::{MS, Micros, between, chance, from_lab_time, to_lab_time};
+use super::reads::{PendingRead, ReadResult};
 use super::workload::Op;
-use super::world::{Happening, To, World};
+use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// With [`Mutant::ResendsAfterSilence`] the client leaves a node that is silent for this long.
-const OLD_PATIENCE: Duration = Duration::from_secs(3);
+const MUTANT_RESEND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Both ends of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket {
     id: u64,
-    caller: usize,
+    client: usize,
     pub node: usize,
     /// The process at the node's end.
-    pub life: u64,
+    pub incarnation: u64,
     /// How long each line takes. It is constant, so lines keep their order.
     delay: Micros,
 }
@@ -46,19 +46,19 @@ pub struct Socket {
 /// The client's end. The node's answers have the numbers of their requests, and are read in that order.
 pub struct Connection {
     pub socket: Socket,
-    sent: u64,
-    read: u64,
+    sent_count: u64,
+    read_count: u64,
     unread: BTreeMap<u64, Vec<Answer>>,
     /// The network drops all its lines, and tells nobody.
     pub is_broken: bool,
 }
 
 /// What happens to a caller, or on its connections.
-pub enum Call {
+pub enum ClientEvent {
     /// A wait is over, unless a later one has replaced it.
-    Wakes {
-        caller: usize,
-        wait: u64,
+    Wake {
+        client: usize,
+        wakeup_id: u64,
     },
     Request {
         socket: Socket,
@@ -73,35 +73,35 @@ pub enum Call {
     /// A connection is closed, or a probe has timed out.
     Failed {
         socket: Socket,
-        why: Why,
+        kind: Why,
     },
 }
 
 /// One `client` program after another: each writes and reads for a while.
-pub struct Caller {
+pub struct RealClient {
     pub route: Route<Connection>,
     /// Whether its `--cluster` names all nodes.
-    pub lists_all: bool,
+    pub has_all_addresses: bool,
     /// It replaces the short commands, whose state the next three fields hold.
     pub program: Option<Program>,
     changes: Changes,
     /// The unanswered changes, as the judge knows them.
     ops: VecDeque<Op>,
-    read: Option<(Question, Reading)>,
+    read: Option<(Question, PendingRead)>,
     /// The probes under way, by their connection, each with the status that has arrived.
     probes: BTreeMap<u64, (Probe, Option<NodeStatus>)>,
-    wait: u64,
+    wakeup_id: u64,
     pub suspended_until: Micros,
-    heard_at: Micros,
+    last_reply_at: Micros,
     /// The connection and the term in which a leader has got the unanswered changes.
-    pub sent_to: Option<(Socket, Term)>,
+    pub writes_sent_to: Option<(Socket, Term)>,
     /// When it last had a connection to the current leader, or began its request.
-    pub at_leader: Micros,
+    pub last_at_leader: Micros,
     /// A connection has broken during the present request.
     pub was_broken: bool,
 }
 
-impl Caller {
+impl RealClient {
     pub fn is_waiting(&self) -> bool {
         self.read.is_some() || !self.ops.is_empty() || self.program.as_ref().is_some_and(|program| program.is_waiting)
     }
@@ -110,9 +110,9 @@ impl Caller {
         self.route.connection().map(|connection| connection.socket)
     }
 
-    pub fn begin(&mut self, now: Micros) {
-        self.route.begin(in_lab(now));
-        (self.heard_at, self.at_leader) = (now, now);
+    pub fn begin_request(&mut self, now: Micros) {
+        self.route.begin(to_lab_time(now));
+        (self.last_reply_at, self.last_at_leader) = (now, now);
         self.was_broken = self.route.connection().is_some_and(|connection| connection.is_broken);
     }
 }
@@ -121,19 +121,19 @@ impl Caller {
 enum Action {
     Probe(Probe),
     /// Send these numbered requests, and wait.
-    Wait(Vec<Call>, Duration),
+    Wait(Vec<ClientEvent>, Duration),
     GiveUp,
 }
 
-fn next(route: &mut Route<Connection>, now: Micros, exchange: &mut impl Exchange) -> Action {
-    match route.next(in_lab(now), exchange) {
+fn next_action(route: &mut Route<Connection>, now: Micros, exchange: &mut impl Exchange) -> Action {
+    match route.next(to_lab_time(now), exchange) {
         Step::Probe(probe) => Action::Probe(probe),
         Step::Wait(limit) => Action::Wait(Vec::new(), limit),
         Step::Exchange { connection: Connection { is_broken: true, .. }, limit, .. } => Action::Wait(Vec::new(), limit),
         Step::Exchange { connection, requests, limit } => {
             let send = |request| {
-                connection.sent += 1;
-                Call::Request { socket: connection.socket, number: connection.sent, request }
+                connection.sent_count += 1;
+                ClientEvent::Request { socket: connection.socket, number: connection.sent_count, request }
             };
             Action::Wait(requests.into_iter().map(send).collect(), limit)
         }
@@ -142,197 +142,223 @@ fn next(route: &mut Route<Connection>, now: Micros, exchange: &mut impl Exchange
 }
 
 impl World {
-    pub fn add_caller(&mut self) {
-        let caller = self.new_caller();
-        self.push(MS, Happening::Call(Call::Wakes { caller: self.callers.len(), wait: 0 }));
-        self.callers.push(caller);
+    pub fn add_real_client(&mut self) {
+        let client = self.new_real_client();
+        self.schedule(MS, SimEvent::RealClient(ClientEvent::Wake { client: self.real_clients.len(), wakeup_id: 0 }));
+        self.real_clients.push(client);
     }
 
     /// Its list has the nodes in any order, and sometimes not all of them.
-    fn new_caller(&mut self) -> Caller {
-        let mut addresses: Vec<String> = self.profile.cluster().members().map(|(_, at)| at.to_string()).collect();
+    fn new_real_client(&mut self) -> RealClient {
+        let mut addresses: Vec<String> =
+            self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
         let size = addresses.len() as u64;
-        addresses.rotate_left(self.random.below(size) as usize);
-        if chance(&mut self.random, 200) {
-            addresses.truncate(1 + self.random.below(size) as usize);
+        addresses.rotate_left(self.rng.below(size) as usize);
+        if chance(&mut self.rng, 200) {
+            addresses.truncate(1 + self.rng.below(size) as usize);
         }
-        let list = Cluster::parse(&addresses.join(",")).unwrap_or_else(|why| panic!("{why}"));
-        Caller {
-            route: Route::new(&list, Whom::Leader, TIMEOUT, in_lab(self.now)),
-            lists_all: list.size() == size,
+        let cluster = Cluster::parse(&addresses.join(",")).unwrap_or_else(|error| panic!("{error}"));
+        RealClient {
+            route: Route::new(&cluster, Whom::Leader, TIMEOUT, to_lab_time(self.now)),
+            has_all_addresses: cluster.size() == size,
             program: None,
             changes: Changes::default(),
             ops: VecDeque::new(),
             read: None,
             probes: BTreeMap::new(),
-            wait: 0,
+            wakeup_id: 0,
             suspended_until: 0,
-            heard_at: self.now,
-            sent_to: None,
-            at_leader: self.now,
+            last_reply_at: self.now,
+            writes_sent_to: None,
+            last_at_leader: self.now,
             was_broken: false,
         }
     }
 
     /// The program ends, and the user will start another one.
-    pub fn replace_caller(&mut self, at: usize) {
-        self.callers[at] = Caller { wait: self.callers[at].wait, ..self.new_caller() };
+    pub fn replace_real_client(&mut self, client_index: usize) {
+        self.real_clients[client_index] =
+            RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_real_client() };
     }
 
     /// Another client sends a request, and does not read the answer.
-    pub fn stranger_asks(&mut self, node: usize, request: Request) {
-        let socket = Socket { id: 0, caller: 0, node, life: self.nodes[node].life, delay: 0 };
-        self.push(0, Happening::Call(Call::Request { socket, number: 0, request }));
+    pub fn inject_request(&mut self, node: usize, request: Request) {
+        let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
+        self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request }));
     }
 
-    pub fn call(&mut self, call: Call) -> Checked {
-        let at = match &call {
-            Call::Request { .. } => None,
-            Call::Wakes { caller, .. } => Some(*caller),
-            Call::Answer { socket, .. } | Call::Failed { socket, .. } => Some(socket.caller),
+    pub fn on_client_event(&mut self, event: ClientEvent) -> CheckResult {
+        let client_index = match &event {
+            ClientEvent::Request { .. } => None,
+            ClientEvent::Wake { client, .. } => Some(*client),
+            ClientEvent::Answer { socket, .. } | ClientEvent::Failed { socket, .. } => Some(socket.client),
         };
-        if let Some(caller) = at.map(|at| &mut self.callers[at]) {
-            if let Some(left) = caller.suspended_until.checked_sub(self.now).filter(|left| *left > 0) {
-                self.push(left, Happening::Call(call));
+        if let Some(client) = client_index.map(|client_index| &mut self.real_clients[client_index]) {
+            if let Some(remaining) = client.suspended_until.checked_sub(self.now).filter(|remaining| *remaining > 0) {
+                self.schedule(remaining, SimEvent::RealClient(event));
                 return Ok(());
             }
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
-                caller.route.tick(in_lab(self.now));
+                client.route.tick(to_lab_time(self.now));
             }
         }
-        match call {
-            Call::Wakes { caller, wait } if self.callers[caller].wait != wait => Ok(()),
-            Call::Wakes { caller, .. } => {
-                if !self.callers[caller].is_waiting() && !self.clients.stopped {
-                    self.begins_request(caller);
+        match event {
+            ClientEvent::Wake { client, wakeup_id } if self.real_clients[client].wakeup_id != wakeup_id => Ok(()),
+            ClientEvent::Wake { client, .. } => {
+                if !self.real_clients[client].is_waiting() && !self.workload.stopped {
+                    self.start_client_request(client);
                 }
-                self.goes_on(caller)
+                self.advance_client(client)
             }
-            Call::Request { socket, number, request } => self.reaches_node(socket, number, request),
-            Call::Answer { socket, number, lines } => self.reaches_caller(socket, number, lines),
-            Call::Failed { socket, why } => {
-                let caller = &mut self.callers[socket.caller];
-                if caller.probes.contains_key(&socket.id) {
-                    return self.probe_ended(socket, Err(why.into()));
+            ClientEvent::Request { socket, number, request } => self.on_real_client_request(socket, number, request),
+            ClientEvent::Answer { socket, number, lines } => self.on_real_client_reply(socket, number, lines),
+            ClientEvent::Failed { socket, kind } => {
+                let client = &mut self.real_clients[socket.client];
+                if client.probes.contains_key(&socket.id) {
+                    return self.finish_probe(socket, Err(kind.into()));
                 }
                 let is_closed = |connection: &mut Connection| connection.socket == socket && !connection.is_broken;
-                if why != Why::Closed || !caller.route.connection().is_some_and(is_closed) {
+                if kind != Why::Closed || !client.route.connection().is_some_and(is_closed) {
                     return Ok(());
                 }
-                caller.route.disconnect(in_lab(self.now), why.into());
-                self.goes_on(socket.caller)
+                client.route.disconnect(to_lab_time(self.now), kind.into());
+                self.advance_client(socket.client)
             }
         }
     }
 
     /// A read, one change, or many as with `append -`.
-    fn begins_request(&mut self, at: usize) {
-        if self.callers[at].program.is_some() {
-            return self.program_asks(at);
+    fn start_client_request(&mut self, client_index: usize) {
+        if self.real_clients[client_index].program.is_some() {
+            return self.start_program_request(client_index);
         }
-        if chance(&mut self.random, 300) {
-            self.replace_caller(at);
+        if chance(&mut self.rng, 300) {
+            self.replace_real_client(client_index);
         }
-        let caller = &mut self.callers[at];
-        caller.begin(self.now);
-        if chance(&mut self.random, 300) {
-            let reading = self.clients.reads.begins(&mut self.random);
-            caller.read = Some((Question::page(reading.request()), reading));
+        let client = &mut self.real_clients[client_index];
+        client.begin_request(self.now);
+        if chance(&mut self.rng, 300) {
+            let read = self.workload.reads.begin_read(&mut self.rng);
+            client.read = Some((Question::page(read.request()), read));
             return;
         }
-        for _ in 0..if chance(&mut self.random, 300) { 8 } else { 1 } {
-            let op = self.clients.new_op(&format!("caller {at}"), None, &mut self.random);
-            caller.changes.push(match op.command.clone() {
+        for _ in 0..if chance(&mut self.rng, 300) { 8 } else { 1 } {
+            let op = self.workload.new_op(&format!("caller {client_index}"), None, &mut self.rng);
+            client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
                 Command::Append { text, .. } => Change::Append(text),
                 other => unreachable!("no client asks for {other:?}"),
             });
-            caller.ops.push_back(op);
+            client.ops.push_back(op);
         }
     }
 
-    pub fn wake_caller(&mut self, at: usize, after: Micros) {
-        self.callers[at].wait += 1;
-        self.push(after, Happening::Call(Call::Wakes { caller: at, wait: self.callers[at].wait }));
+    pub fn schedule_client_wakeup(&mut self, client_index: usize, after: Micros) {
+        self.real_clients[client_index].wakeup_id += 1;
+        self.schedule(
+            after,
+            SimEvent::RealClient(ClientEvent::Wake {
+                client: client_index,
+                wakeup_id: self.real_clients[client_index].wakeup_id,
+            }),
+        );
     }
 
     /// The caller does what its route says, until it must wait.
-    fn goes_on(&mut self, at: usize) -> Checked {
-        while self.callers[at].is_waiting() {
-            if self.callers[at].program.is_none() {
-                self.caller_keeps_up(at)?;
+    fn advance_client(&mut self, client_index: usize) -> CheckResult {
+        while self.real_clients[client_index].is_waiting() {
+            if self.real_clients[client_index].program.is_none() {
+                self.check_client_latency(client_index)?;
             }
-            let (caller, now) = (&mut self.callers[at], self.now);
-            if self.mutant == Some(Mutant::ResendsAfterSilence) && in_lab(now - caller.heard_at) >= OLD_PATIENCE {
-                caller.route.disconnect(in_lab(now), Why::Silent.into());
-                caller.heard_at = now;
+            let (client, now) = (&mut self.real_clients[client_index], self.now);
+            if self.mutant == Some(Mutant::ResendsAfterSilence)
+                && to_lab_time(now - client.last_reply_at) >= MUTANT_RESEND_TIMEOUT
+            {
+                client.route.disconnect(to_lab_time(now), Why::Silent.into());
+                client.last_reply_at = now;
             }
-            let action = match (&mut caller.program, &mut caller.read) {
-                (Some(program), _) => next(&mut caller.route, now, program),
-                (_, Some((question, _))) => next(&mut caller.route, now, question),
-                _ => next(&mut caller.route, now, &mut caller.changes),
+            let action = match (&mut client.program, &mut client.read) {
+                (Some(program), _) => next_action(&mut client.route, now, program),
+                (_, Some((query, _))) => next_action(&mut client.route, now, query),
+                _ => next_action(&mut client.route, now, &mut client.changes),
             };
             match action {
-                Action::Probe(_) if self.mutant == Some(Mutant::NoProbesWhileWaiting) && caller.socket().is_some() => {}
-                Action::Probe(probe) => self.probes(at, probe),
+                Action::Probe(_) if self.mutant == Some(Mutant::NoProbesWhileWaiting) && client.socket().is_some() => {}
+                Action::Probe(probe) => self.send_probe(client_index, probe),
                 Action::Wait(requests, limit) => {
-                    self.sends_requests(at, requests)?;
-                    self.wake_caller(at, in_world(limit));
+                    self.send_requests(client_index, requests)?;
+                    self.schedule_client_wakeup(client_index, from_lab_time(limit));
                     break;
                 }
-                Action::GiveUp if caller.program.is_some() => self.program_gives_up(at)?,
+                Action::GiveUp if client.program.is_some() => self.on_program_timeout(client_index)?,
                 Action::GiveUp => {
-                    self.note(format!("caller {at} gives up"));
-                    self.replace_caller(at);
-                    self.wake_caller(at, MS);
+                    self.note(format!("caller {client_index} gives up"));
+                    self.replace_real_client(client_index);
+                    self.schedule_client_wakeup(client_index, MS);
                 }
             }
         }
         Ok(())
     }
 
-    fn sends_requests(&mut self, at: usize, requests: Vec<Call>) -> Checked {
-        for call in requests {
-            let Call::Request { socket, request, .. } = &call else { continue };
-            if self.chronicle.aloud {
-                self.note(format!("caller {at} asks node_{}: {request:?}", socket.node + 1));
+    fn send_requests(&mut self, client_index: usize, requests: Vec<ClientEvent>) -> CheckResult {
+        for event in requests {
+            let ClientEvent::Request { socket, request, .. } = &event else { continue };
+            if self.trace.verbose {
+                self.note(format!("caller {client_index} asks node_{}: {request:?}", socket.node + 1));
             }
-            if request.is_change() && self.callers[at].program.is_none() {
-                self.sends_only_once(at, *socket)?;
+            if request.is_change() && self.real_clients[client_index].program.is_none() {
+                self.check_sent_once(client_index, *socket)?;
             }
-            self.push(socket.delay, Happening::Call(call));
+            self.schedule(socket.delay, SimEvent::RealClient(event));
         }
         Ok(())
     }
 
-    fn probes(&mut self, at: usize, probe: Probe) {
+    fn send_probe(&mut self, client_index: usize, probe: Probe) {
         let cluster = self.profile.cluster();
         let node = cluster.members().position(|(_, address)| address == probe.address).expect("a member's address");
-        let delay = between(&mut self.random, self.profile.caller_delay);
-        self.sockets += 1;
-        let socket = Socket { id: self.sockets, caller: at, node, life: self.nodes[node].life, delay };
-        self.push(delay, Happening::Call(Call::Request { socket, number: 0, request: Request::Status }));
-        self.push(in_world(probe.timeout()), Happening::Call(Call::Failed { socket, why: Why::Silent }));
-        self.callers[at].probes.insert(socket.id, (probe, None));
+        let delay = between(&mut self.rng, self.profile.real_client_delay);
+        self.socket_count += 1;
+        let socket = Socket {
+            id: self.socket_count,
+            client: client_index,
+            node,
+            incarnation: self.nodes[node].incarnation,
+            delay,
+        };
+        self.schedule(
+            delay,
+            SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request: Request::Status }),
+        );
+        self.schedule(
+            from_lab_time(probe.timeout()),
+            SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Silent }),
+        );
+        self.real_clients[client_index].probes.insert(socket.id, (probe, None));
     }
 
-    fn probe_ended(&mut self, socket: Socket, result: Result<(NodeStatus, Option<Duration>), NoAnswer>) -> Checked {
-        let caller = &mut self.callers[socket.caller];
-        let Some((probe, _)) = caller.probes.remove(&socket.id) else { return Ok(()) };
-        let connection = Connection { socket, sent: 0, read: 0, unread: BTreeMap::new(), is_broken: false };
+    fn finish_probe(
+        &mut self,
+        socket: Socket,
+        result: Result<(NodeStatus, Option<Duration>), NoAnswer>,
+    ) -> CheckResult {
+        let client = &mut self.real_clients[socket.client];
+        let Some((probe, _)) = client.probes.remove(&socket.id) else { return Ok(()) };
+        let connection = Connection { socket, sent_count: 0, read_count: 0, unread: BTreeMap::new(), is_broken: false };
         let probed = result.map(|(status, syncing)| Probed { connection, status, syncing });
-        caller.route.on_probe_result(in_lab(self.now), &probe, probed);
-        self.goes_on(socket.caller)
+        client.route.on_probe_result(to_lab_time(self.now), &probe, probed);
+        self.advance_client(socket.client)
     }
 
     /// A request arrives, and the node's connection thread reads it.
-    fn reaches_node(&mut self, socket: Socket, number: u64, request: Request) -> Checked {
-        let (node, now) = (&mut self.nodes[socket.node], in_lab(self.now));
-        if !node.is_up() || node.life != socket.life {
-            self.push(socket.delay, Happening::Call(Call::Failed { socket, why: Why::Closed }));
+    fn on_real_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
+        let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
+        if !node.is_up() || node.incarnation != socket.incarnation {
+            self.schedule(socket.delay, SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Closed }));
             return Ok(());
         }
-        let to = To::Caller(socket, number);
+        let to = ReplyTo::RealClient(socket, number);
         let is_for_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
@@ -341,101 +367,111 @@ impl World {
         if is_for_loop {
             // TCP loses nothing.
             node.queue(Incoming::Request { request, reply: to });
-            return self.attend(socket.node);
+            return self.poll_node(socket.node);
         }
         let answer = match (&request, node.sync.status(now)) {
             _ if node.paused_until > self.now => None,
             (Request::Disk, _) => Some(Answer::Disk { syncing: node.sync.elapsed(now) }),
-            (Request::Session, status) => {
-                status.map(|status| questions::session(status.applied, self.random.next_u64()))
-            }
+            (Request::Session, status) => status.map(|status| questions::session(status.applied, self.rng.next_u64())),
             (_, status) => status.map(|status| Answer::Status(Box::new(status))),
         };
         match answer {
-            Some(answer) => self.answer(to, vec![answer]),
+            Some(answer) => self.send_reply(to, vec![answer]),
             None => {
-                let after = node.paused_until.saturating_sub(self.now).max(in_world(SYNC_PATIENCE));
-                self.push(after, Happening::Call(Call::Request { socket, number, request }));
+                let after = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
+                self.schedule(after, SimEvent::RealClient(ClientEvent::Request { socket, number, request }));
             }
         }
         Ok(())
     }
 
     /// An answer leaves a node, in the text of the protocol.
-    pub fn answers_caller(&mut self, socket: Socket, number: u64, lines: Vec<Answer>) {
-        let read = |line: &Answer| Answer::decode(&line.to_string()).unwrap_or_else(|why| panic!("{line}: {why}"));
-        self.push(
+    pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, lines: Vec<Answer>) {
+        let round_trip =
+            |line: &Answer| Answer::decode(&line.to_string()).unwrap_or_else(|error| panic!("{line}: {error}"));
+        self.schedule(
             socket.delay,
-            Happening::Call(Call::Answer { socket, number, lines: lines.iter().map(read).collect() }),
+            SimEvent::RealClient(ClientEvent::Answer { socket, number, lines: lines.iter().map(round_trip).collect() }),
         );
     }
 
     /// A process has ended, and its connections with it.
-    pub fn closes_connections(&mut self, node: usize) {
-        let sockets: Vec<Socket> = self.callers.iter_mut().filter_map(Caller::socket).collect();
+    pub fn close_client_connections(&mut self, node: usize) {
+        let sockets: Vec<Socket> = self.real_clients.iter_mut().filter_map(RealClient::socket).collect();
         for socket in sockets.into_iter().filter(|socket| socket.node == node) {
-            self.push(socket.delay, Happening::Call(Call::Failed { socket, why: Why::Closed }));
+            self.schedule(socket.delay, SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Closed }));
         }
     }
 
-    fn reaches_caller(&mut self, socket: Socket, number: u64, mut lines: Vec<Answer>) -> Checked {
-        let at = socket.caller;
-        if let Some((probe, status)) = self.callers[at].probes.get_mut(&socket.id) {
+    fn on_real_client_reply(&mut self, socket: Socket, number: u64, mut lines: Vec<Answer>) -> CheckResult {
+        let client_index = socket.client;
+        if let Some((probe, status)) = self.real_clients[client_index].probes.get_mut(&socket.id) {
             return match (lines.pop(), status.take()) {
-                (Some(Answer::Status(answered)), _) if probe.asks_disk => {
-                    *status = Some(*answered);
-                    self.push(socket.delay, Happening::Call(Call::Request { socket, number, request: Request::Disk }));
+                (Some(Answer::Status(received)), _) if probe.asks_disk => {
+                    *status = Some(*received);
+                    self.schedule(
+                        socket.delay,
+                        SimEvent::RealClient(ClientEvent::Request { socket, number, request: Request::Disk }),
+                    );
                     Ok(())
                 }
-                (Some(Answer::Status(status)), _) => self.probe_ended(socket, Ok((*status, None))),
-                (Some(Answer::Disk { syncing }), Some(status)) => self.probe_ended(socket, Ok((status, Some(syncing)))),
+                (Some(Answer::Status(status)), _) => self.finish_probe(socket, Ok((*status, None))),
+                (Some(Answer::Disk { syncing }), Some(status)) => {
+                    self.finish_probe(socket, Ok((status, Some(syncing))))
+                }
                 (other, _) => fail("one answer", format!("a probe is answered {other:?}")),
             };
         }
         let is_open = |connection: &&mut Connection| connection.socket == socket && !connection.is_broken;
-        let Some(connection) = self.callers[at].route.connection().filter(is_open) else { return Ok(()) };
+        let Some(connection) = self.real_clients[client_index].route.connection().filter(is_open) else {
+            return Ok(());
+        };
         connection.unread.insert(number, lines);
-        while let Some(connection) = self.callers[at].route.connection()
-            && let Some(lines) = connection.unread.remove(&(connection.read + 1))
+        while let Some(connection) = self.real_clients[client_index].route.connection()
+            && let Some(lines) = connection.unread.remove(&(connection.read_count + 1))
         {
-            connection.read += 1;
-            lines.into_iter().try_for_each(|line| self.caller_hears(at, line))?;
+            connection.read_count += 1;
+            lines.into_iter().try_for_each(|line| self.on_reply_line(client_index, line))?;
         }
-        self.goes_on(at)
+        self.advance_client(client_index)
     }
 
-    fn caller_hears(&mut self, at: usize, line: Answer) -> Checked {
-        if self.chronicle.aloud {
-            self.note(format!("caller {at} hears {line}"));
+    fn on_reply_line(&mut self, client_index: usize, line: Answer) -> CheckResult {
+        if self.trace.verbose {
+            self.note(format!("caller {client_index} hears {line}"));
         }
-        if self.callers[at].program.is_some() {
-            return self.program_hears(at, line);
+        if self.real_clients[client_index].program.is_some() {
+            return self.on_program_reply(client_index, line);
         }
-        let (caller, now) = (&mut self.callers[at], in_lab(self.now));
+        let (client, now) = (&mut self.real_clients[client_index], to_lab_time(self.now));
         // After an answer the client knows what has become of its changes.
-        caller.sent_to.take_if(|_| !matches!(line, Answer::Appended(_)) || caller.ops.len() == 1);
-        caller.heard_at = self.now;
-        let refused = |why| fail("session answers", format!("caller {at} is refused: {why}"));
-        if let Some((question, reading)) = &mut caller.read {
-            let Some(page) = caller.route.received(now, line, question).or_else(refused)? else { return Ok(()) };
-            let answered = Answered::of(&[page.items, vec![page.end]].concat())?;
-            self.clients.reads.returns(reading.clone(), answered, &self.judge)?;
-            caller.read = None;
+        client.writes_sent_to.take_if(|_| !matches!(line, Answer::Appended(_)) || client.ops.len() == 1);
+        client.last_reply_at = self.now;
+        let fail_refused = |error| fail("session answers", format!("caller {client_index} is refused: {error}"));
+        if let Some((query, read)) = &mut client.read {
+            let Some(page) = client.route.received(now, line, query).or_else(fail_refused)? else { return Ok(()) };
+            let result = ReadResult::parse(&[page.items, vec![page.end]].concat())?;
+            self.workload.reads.complete_read(read.clone(), result, &self.checker)?;
+            client.read = None;
         } else {
-            let outcome = caller.route.received(now, line, &mut caller.changes);
-            match outcome.or_else(|why| fail("session answers", format!("caller {at} is refused: {why}")))? {
+            let outcome = client.route.received(now, line, &mut client.changes);
+            match outcome
+                .or_else(|error| fail("session answers", format!("caller {client_index} is refused: {error}")))?
+            {
                 None | Some(Outcome::SessionOpened(_)) => return Ok(()),
-                Some(Outcome::Committed(done)) => match (done.id, caller.ops.pop_front()) {
-                    (Some(id), Some(op)) => self.clients.was_done(op, id, &self.judge)?,
-                    _ => return fail("session answers", format!("the entry of {:?} is forgotten", done.change)),
+                Some(Outcome::Committed(committed)) => match (committed.id, client.ops.pop_front()) {
+                    (Some(id), Some(op)) => self.workload.complete_write(op, id, &self.checker)?,
+                    _ => return fail("session answers", format!("the entry of {:?} is forgotten", committed.change)),
                 },
-                Some(Outcome::Full(_, why) | Outcome::SessionExpired(_, why)) => return fail("session answers", why),
+                Some(Outcome::Full(_, error) | Outcome::SessionExpired(_, error)) => {
+                    return fail("session answers", error);
+                }
             }
         }
-        caller.begin(self.now);
-        if !caller.is_waiting() {
-            let think = between(&mut self.random, (0, 20 * MS));
-            self.wake_caller(at, think);
+        client.begin_request(self.now);
+        if !client.is_waiting() {
+            let think_time = between(&mut self.rng, (0, 20 * MS));
+            self.schedule_client_wakeup(client_index, think_time);
         }
         Ok(())
     }

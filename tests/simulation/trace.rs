@@ -8,29 +8,29 @@ use crate::event::Event;
 use super::profile::Micros;
 
 /// How many lines the report of a failure shows.
-const KEPT: usize = 60;
+const DEFAULT_CAPACITY: usize = 60;
 
 enum Line {
     Event(Event),
     Note(Micros, String),
 }
 
-/// The last lines; if `aloud`, all of them go to standard output.
-pub struct Chronicle {
+/// The last lines; if `verbose`, all of them go to standard output.
+pub struct Trace {
     /// A person reads along. Then the story also has what clients say.
-    pub aloud: bool,
-    keeps: usize,
+    pub verbose: bool,
+    capacity: usize,
     lines: VecDeque<Line>,
 }
 
-impl Chronicle {
-    pub fn new(aloud: bool) -> Chronicle {
-        Chronicle { aloud, keeps: KEPT, lines: VecDeque::with_capacity(KEPT + 1) }
+impl Trace {
+    pub fn new(verbose: bool) -> Trace {
+        Trace { verbose, capacity: DEFAULT_CAPACITY, lines: VecDeque::with_capacity(DEFAULT_CAPACITY + 1) }
     }
 
     /// Keeps all lines.
-    pub fn whole() -> Chronicle {
-        Chronicle { keeps: usize::MAX, ..Chronicle::new(false) }
+    pub fn unbounded() -> Trace {
+        Trace { capacity: usize::MAX, ..Trace::new(false) }
     }
 
     /// The nodes' kept events.
@@ -41,20 +41,20 @@ impl Chronicle {
         })
     }
 
-    pub fn report(&mut self, event: Event) {
+    pub fn add_event(&mut self, event: Event) {
         self.add(Line::Event(event));
     }
 
-    pub fn note(&mut self, at: Micros, text: String) {
-        self.add(Line::Note(at, text));
+    pub fn add_note(&mut self, time: Micros, text: String) {
+        self.add(Line::Note(time, text));
     }
 
     fn add(&mut self, line: Line) {
-        if self.aloud {
+        if self.verbose {
             println!("{}", line.text());
         }
         // Formatting costs more than the run itself, so it waits until a reader wants it.
-        if self.lines.len() == self.keeps {
+        if self.lines.len() == self.capacity {
             self.lines.pop_front();
         }
         self.lines.push_back(line);
@@ -74,7 +74,7 @@ impl Line {
     fn text(&self) -> String {
         match self {
             Line::Event(event) => event.to_string(),
-            Line::Note(at, text) => format!("{:>4}.{:06} s -- {text}", at / 1_000_000, at % 1_000_000),
+            Line::Note(time, text) => format!("{:>4}.{:06} s -- {text}", time / 1_000_000, time % 1_000_000),
         }
     }
 }
